@@ -108,6 +108,7 @@ nav:
       - Replace one component:
           - docs/guides/standalone-components.md
           - docs/guides/datastore.md
+          - docs/guides/disk-faults.md
           - docs/guides/migrate-from-etcd.md
           - docs/guides/kubelet.md
   - Reference:

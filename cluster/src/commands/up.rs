@@ -35,6 +35,10 @@ pub struct UpArgs {
     /// File whose first line is the backup's passphrase (default: prompt at the terminal)
     #[arg(long, value_name = "FILE", requires = "restore")]
     pub passphrase_file: Option<PathBuf>,
+    /// If the datastore's log has lost its end, continue without the lost writes. This is for a cluster with one
+    /// control-plane node
+    #[arg(long, conflicts_with_all = ["restore", "foreground"])]
+    pub accept_log_loss: bool,
     /// Log only to the file. `up` passes this to the process that it starts
     #[arg(long, hide = true)]
     pub report: bool,
@@ -47,7 +51,7 @@ pub fn run(args: &UpArgs) -> Result<()> {
     }
     let config = up::load_config(layout, &args.settings, false)?;
     config.notes.iter().for_each(|line| println!("  {line}"));
-    if config.joins.is_some() && args.restore.is_none() {
+    if config.joins.is_some() && args.restore.is_none() && !args.accept_log_loss {
         let without_systemd = args.no_systemd;
         join::when_ready(layout, &config, join::Then::Start { without_systemd })?;
         warn_if_unoptimized(layout);
@@ -59,6 +63,9 @@ pub fn run(args: &UpArgs) -> Result<()> {
     let lock = lock::command(layout, "up")?;
     if let Some(file) = &args.restore {
         backup::restore(layout, file, args.passphrase_file.as_deref(), &config)?;
+    }
+    if args.accept_log_loss {
+        backup::accept_log_loss(layout)?;
     }
     apply(layout, args, &config, lock)?;
     warn_if_unoptimized(layout);

@@ -30,6 +30,7 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
             let outcome = tokio::select! {
                 outcome = member::attend(&ctx, &master, &server, &stop) => outcome,
                 never = super::datastore_quota::keep(&ctx, &master, &server) => match never {},
+                never = super::datastore_health::publish(&ctx, &master, server.kv()) => match never {},
             };
             master.store.send_replace(None);
             if stop.is_cancelled() && tokio::time::timeout(USERS_TIMEOUT, kv.closed()).await.is_err() {

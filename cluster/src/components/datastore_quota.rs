@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 const CHECK: Duration = Duration::from_secs(1);
+const REPAIRING_LOG: &str = "repairing its damaged log; if this lasts, start all other control-plane nodes";
 /// The used share of the quota from which history is compacted, and the growth after which that is repeated.
 const SCARCE_PERCENT: u64 = 75;
 const GROWTH_PERCENT: u64 = 5;
@@ -45,9 +46,20 @@ async fn measure(kv: &Kv) -> Result<(StoreReport, i64), Status> {
 }
 
 async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
+    let mut damage = None;
     loop {
         let measured = measure(&kv).await.ok().map(|(report, _)| report);
-        let damage = kv.damage().map(|what| store::damaged(&ctx.layout, what).to_string());
+        match kv.damage().filter(|_| !kv.is_repairing_log()) {
+            // Choosing the remedy reads whole snapshots, so it is done once.
+            Some(what) if damage.is_none() => {
+                let layout = ctx.layout.clone();
+                damage = tokio::task::spawn_blocking(move || store::damaged(&layout, what).to_string())
+                    .await
+                    .ok();
+            }
+            Some(_) => {}
+            None => damage = None,
+        }
         let full = measured
             .filter(|report| report.full)
             .map(|_| "database space exceeded".to_owned());
@@ -62,8 +74,11 @@ async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
                     .or(full.map(StoreTrouble::Full)),
             );
         }
+        let repair = kv
+            .is_repairing_log()
+            .then(|| Trouble::Passing(REPAIRING_LOG.to_owned()));
         ctx.supervisor
-            .set_trouble(super::datastore::NAME, damage.map(Trouble::Lasting));
+            .set_trouble(super::datastore::NAME, damage.clone().map(Trouble::Lasting).or(repair));
         master.store.send_replace(measured);
         tokio::time::sleep(CHECK).await;
     }

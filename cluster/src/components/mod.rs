@@ -16,6 +16,7 @@ pub mod control_plane;
 mod controllers;
 pub mod credentials;
 pub mod datastore;
+mod datastore_health;
 pub mod datastore_quota;
 mod dns;
 mod dns_objects;

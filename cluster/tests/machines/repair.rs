@@ -103,6 +103,9 @@ fn master() {
     assert_eq!(wait_for_roles(&a, &THREE), leader);
     a.sh("keelson logs | grep -i 'log is reverted'");
 
+    stopped(&b, "rm $D/store/log/*.wal; keelson up; kubectl get configmap later");
+    b.sh_eventually("keelson logs | grep 'the log is whole again'");
+
     stopped(&b, "echo garbage >$D/masters.json");
     b.refuses("keelson up", "rm /var/lib/keelson/keelson/masters.json");
     sh(&b, "rm $D/masters.json; keelson up");

@@ -14,6 +14,7 @@ pub fn cases() -> Vec<Case> {
         alone("starts: little disk and a wrong clock stop nothing", disk_and_clock),
         alone("starts: containerd is repaired or replaced alone", containerd),
         alone("starts: a damaged table is named at once", damaged_table),
+        alone("starts: a cut log is named, and its loss can be accepted", cut_log),
     ]
 }
 
@@ -207,9 +208,13 @@ fn damaged_table() {
         "touch {DATA}/snapshots; keelson up --snapshot-interval 1s; keelson status"
     ));
     master.refuses("keelson status --strict", "the last snapshot has failed");
+    let problem = "kubectl get problems -A -o json | grep DatastoreSnapshotFailed";
+    master.sh_eventually(problem);
     master.sh_eventually(&format!("rm {DATA}/snapshots || true; {NO_WARNING}"));
+    master.sh_eventually(&format!("! {problem}"));
     master.sh(&format!(
         "until ls {DATA}/snapshots/*.db; do sleep 0.2; done; keelson up --snapshot-interval 0
+         echo garbage >{DATA}/snapshots/scheduled-99991231T000000Z.db
          {STOP_PROCESS}; table=$(ls -S {DATA}/store/state/*.sst | head -n 1)
          yes | head -c 64 | dd of=$table bs=1 seek=9000 conv=notrunc"
     ));
@@ -221,5 +226,23 @@ fn damaged_table() {
         .find(|part| part.starts_with("keelson up --restore"))
         .unwrap());
     master.sh("kubectl get configmap kept; keelson status");
+    database.assert_untouched();
+}
+
+fn cut_log() {
+    let (_lab, master, database) = started();
+    master.refuses("keelson up --accept-log-loss", "the cluster is up");
+    let revision_of_new = |name: &str| -> u64 {
+        let command = format!("kubectl create configmap {name} -o jsonpath={{.metadata.resourceVersion}}");
+        master.sh(&command).trim().parse().unwrap()
+    };
+    let lost_revision = revision_of_new("cut-here");
+    master.sh(&format!(
+        "lock=/run/keelson/keelson/up.lock; kill -9 $(cat $lock); flock $lock true; segment=$(ls {DATA}/store/log/*.wal)
+         truncate -s $(grep -abo cut-here $segment | sed -n '1s/:.*//p') $segment"
+    ));
+    master.refuses("keelson up", "`keelson up --accept-log-loss`");
+    master.sh("keelson up --accept-log-loss; kubectl get configmap kept; keelson status");
+    assert!(revision_of_new("cut-here") > lost_revision + 1_000_000);
     database.assert_untouched();
 }

@@ -171,6 +171,13 @@ async fn serve(settings: &Settings, data_dir: &Path) -> Result<End, String> {
         },
     };
     banner(settings, &options.bootstrap, initialised, data_dir);
+    if settings.accept_log_loss {
+        logs::warn("remove --accept-log-loss after this start, or it will accept later losses too").log();
+        if initialised && !of_etcd {
+            let accepted = keelson_kvstore::archive::accept_log_loss(data_dir, options.wal_dir.as_deref()).await;
+            accepted.map_err(|error| error.to_string())?;
+        }
+    }
     let server = tokio::select! {
         started = Server::start_with_threads(options, usize::try_from(settings.serving_threads).unwrap_or(usize::MAX)) => match started {
             Ok(server) => server,

@@ -133,7 +133,7 @@ impl Cursor {
             .map(|found| match found {
                 Found::Key(kv) => Ok(kv),
                 Found::Record(version) => {
-                    let record = records.next().flatten().ok_or_else(|| missing(version))?;
+                    let record = records.next().flatten().ok_or_else(|| db.missing(version))?;
                     let mut kv = decode_record(record)?;
                     if self.keys_only {
                         kv.value = Bytes::new();

@@ -20,6 +20,7 @@ use keelson_proto::mvccpb::KeyValue;
 use parking_lot::{Mutex, RwLock};
 use prost::Message;
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -150,22 +151,23 @@ pub struct Store {
 impl Store {
     /// Opens or creates a store and loads its index.
     pub fn open(options: &Options) -> Result<Arc<Store>, StorageError> {
-        Store::open_at(Home::folder(&options.path, options.cache_bytes))
+        Store::open_at(Home::folder(&options.path, options.cache_bytes), None)
     }
 
     /// Opens or creates a store in memory, for simulations: `disk` is what a crash leaves of it.
     pub fn open_in_memory(disk: &MemoryDisk) -> Result<Arc<Store>, StorageError> {
-        Store::open_at(Home::Memory(disk.clone()))
+        Store::open_at(Home::Memory(disk.clone()), None)
     }
 
-    fn open_at(home: Home) -> Result<Arc<Store>, StorageError> {
+    /// Opens the store. `loaded` is what [`State::load`] has returned for the same files, if it has run.
+    pub(crate) fn open_at(home: Home, loaded: Option<(State, i64)>) -> Result<Arc<Store>, StorageError> {
         let db = home.open()?;
         if db.meta(meta::FORMAT)?.is_none() && db.meta(meta::APPLIED)?.is_none() {
             let mut batch = db.batch()?;
             batch.set_meta(meta::FORMAT, &meta::FORMAT_NOW);
             db.write(batch)?;
         }
-        let (state, trimmed) = State::load(&db)?;
+        let (state, trimmed) = loaded.map_or_else(|| State::load(&db), Ok)?;
         Ok(Arc::new_cyclic(|this| Store {
             this: this.clone(),
             ring: Ring::new(state.revision),
@@ -236,6 +238,17 @@ impl Store {
     /// long as rewriting the store does, so it is not for an async thread.
     pub fn reclaim(&self) -> Result<(), StorageError> {
         self.db.load_full().reclaim()
+    }
+
+    /// Reads every table from the disk, and fails at the first damage. `pace` gets the size of each row, and may sleep
+    /// or end the scrub.
+    pub fn scrub(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> Result<(), StorageError> {
+        self.db.load_full().scrub(pace)
+    }
+
+    /// Describes the first damage that any operation has met in the present files.
+    pub fn damage(&self) -> Option<String> {
+        self.db.load().damage()
     }
 
     pub fn alarms(&self) -> Vec<(u64, i32)> {

@@ -2,7 +2,7 @@
 //!
 //! RocksDB checks the checksum of every block on the way. Nothing is changed.
 
-use crate::db::{Cf, Home};
+use crate::db::{Cf, Db, Folder, Home};
 use crate::revision::Version;
 use crate::state_machine::{AppliedState, StorageError};
 use crate::store::{Options, State, decode_record};
@@ -44,7 +44,11 @@ impl Problems {
 
 /// How far the store has applied its log. It opens the files without changing them, and reads little.
 pub fn applied_state(options: &Options) -> Result<AppliedState, StorageError> {
-    let db = Home::folder(&options.path, options.cache_bytes).open_to_read()?;
+    let folder = Folder::new(&options.path, options.cache_bytes);
+    if !folder.has_tables()? {
+        return Ok(AppliedState::default());
+    }
+    let db = Db::Rocks(folder.open_to_read()?);
     let damaged = || StorageError("a row of `meta` is damaged: applied".to_owned());
     let row = db.meta(crate::meta::APPLIED)?;
     row.map_or(Ok(AppliedState::default()), |row| {

@@ -27,7 +27,7 @@ pub struct View<'a> {
 impl View<'_> {
     pub fn record(&self, version: Version) -> Result<KeyValue, StorageError> {
         let Ok(earlier) = usize::try_from(version.rev.main - self.state.revision - 1) else {
-            return decode_record(self.db.data(version)?.ok_or_else(|| missing(version))?);
+            return decode_record(self.db.data(version)?.ok_or_else(|| self.db.missing(version))?);
         };
         let events = self
             .finished

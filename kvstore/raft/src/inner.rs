@@ -3,7 +3,7 @@
 //! The futures are boxed here: what an async function does is compiled with the crate that awaits it, and what a generic
 //! one does with the crate that names its types. openraft is to be compiled once.
 use crate::{
-    Error, Member, Options, Start, Transport,
+    Error, InspectedLog, Member, Options, Start, Transport,
     applier::command_of,
     barrier::Barrier,
     changes::{Caretaker, Changes},
@@ -13,6 +13,7 @@ use crate::{
     machine::{AnyMachine, MachineAdapter, Parts, Progress},
     marker::Marker,
     proposer,
+    recovery::{self, Recovery},
     runtime::{self, Instant},
     scribe::Demand,
     snapshot, start,
@@ -59,6 +60,7 @@ pub(crate) struct Inner {
     pub(crate) context: Arc<Context>,
     pub(crate) barrier: Arc<Barrier>,
     pub(crate) changes: Arc<Changes>,
+    pub(crate) recovery: Arc<Recovery>,
     forwarder: Arc<Forwarder>,
     waiters: Arc<Waiters>,
     pub(crate) snapshots: Arc<snapshot::Receiver>,
@@ -115,6 +117,7 @@ impl Inner {
         };
         runtime::spawn(watcher.run(stop()));
         runtime::spawn(watch_members(context.clone(), &progress, stop()));
+        runtime::spawn(self.recovery.clone().run(raft.clone(), stop()));
         runtime::spawn(flush_when_wanted(raft, context, progress, stop()));
         runtime::spawn(Caretaker(self.changes.clone()).run(stop()));
         runtime::spawn(self.forwarder.clone().run(stop()));
@@ -166,24 +169,42 @@ impl Inner {
     /// [`crate::Node::start`].
     pub(crate) fn start(
         options: Options,
+        log: Option<InspectedLog>,
         start: Start,
         machine: Arc<dyn AnyMachine>,
         transport: Arc<dyn Transport>,
     ) -> BoxFuture<'static, Result<Arc<Inner>, Error>> {
-        Box::pin(Self::open(options, start, machine, transport))
+        Box::pin(Self::open(options, log, start, machine, transport))
     }
 
     async fn open(
         options: Options,
+        log: Option<InspectedLog>,
         start: Start,
         machine: Arc<dyn AnyMachine>,
         transport: Arc<dyn Transport>,
     ) -> Result<Arc<Inner>, Error> {
         let progress = Arc::new(Progress::default());
-        let wal = start::open_log(&options).await?;
-        let marker = Arc::new(Marker::of(&options.dir));
+        let log = match log {
+            Some(log) => log,
+            None => start::inspect_log(options.clone()).await?,
+        };
         let applied = machine.applied_state();
-        start::check_against_machine(&wal.state(), &applied, marker.get()?)?;
+        let is_recovering = log.check(&applied, start == Start::ForceNew)?.recovering;
+        if let Some(lost) = log.lost_entries(&applied) {
+            tracing::warn!("{lost}; this member gets them from its group before it takes part in elections");
+        }
+        let lost_end = log.inspection.lost_end();
+        let wal = start::open_log(log).await?;
+        if is_recovering {
+            recovery::align_with_state(&wal, &applied).await?;
+        }
+        let start = match start {
+            // A member that began alone has not kept its first entry anywhere else.
+            Start::Form(founders) if is_recovering && founders.len() == 1 => Start::Join,
+            start => start,
+        };
+        let marker = Arc::new(Marker::of(&options.dir));
         let formed = start::seed(&wal, &options, start, &applied).await?;
         start::raise_term(&wal, &options, &applied).await?;
         let published = Published::new();
@@ -201,11 +222,12 @@ impl Inner {
             applies_apart: options.applies_apart,
         };
         let demand = Arc::<Demand>::default();
-        let raft = start::build(&options, &wal, context.clone(), parts, demand.clone()).await?;
+        let raft = start::build(&options, &wal, context.clone(), parts, demand.clone(), is_recovering).await?;
         let stop = watch::Sender::new(false);
         let inner = Arc::new(Inner {
             barrier: Barrier::new(context.clone(), raft.clone()),
             changes: Changes::new(raft.clone(), context.clone()),
+            recovery: Recovery::new(lost_end, wal.clone(), context.clone()),
             forwarder: Forwarder::new(context.clone(), waiters.clone()),
             snapshots: snapshot::Receiver::new(context.clone(), machine.clone(), raft.clone()),
             data: raft.data_metrics(),
@@ -222,7 +244,7 @@ impl Inner {
             stop,
         });
         inner.spawn_tasks();
-        if let Err(e) = start::lead(&inner.raft, &inner.options, formed, &published).await {
+        if !is_recovering && let Err(e) = start::lead(&inner.raft, &inner.options, formed, &published).await {
             // Whatever could not be started lets go of its folder before the caller hears of it.
             drop(inner.close_core().await);
             return Err(e);
@@ -457,6 +479,21 @@ impl Inner {
         Box::pin(async move {
             self.check_open()?;
             self.raft.trigger().snapshot().await.map_err(|f| from_fatal(&f))
+        })
+    }
+    /// [`crate::Node::purge_damaged_log`].
+    pub(crate) fn purge_damaged_log(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            start::durable(|done| self.wal.leave_damaged_segment(done)).await?;
+            let flushed = self.data.borrow_watched().snapshot;
+            if let Some(flushed) = flushed {
+                self.raft
+                    .trigger()
+                    .purge_log(flushed.index)
+                    .await
+                    .map_err(|fatal| from_fatal(&fatal))?;
+            }
+            self.flush().await
         })
     }
     /// [`crate::Node::shutdown`].

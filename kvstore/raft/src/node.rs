@@ -1,6 +1,6 @@
 //! One member: what the server of the datastore talks to.
 use crate::{
-    Error, Member, Members, NoTransport, Options, PeerHandler, PeerProgress, Start, Stats, Transport,
+    Error, InspectedLog, Member, Members, NoTransport, Options, PeerHandler, PeerProgress, Start, Stats, Transport,
     inner::{Inner, LeaderState},
     machine::{AnyMachine, Erased},
 };
@@ -9,6 +9,7 @@ use keelson_mvcc::StateMachine;
 use std::{
     collections::BTreeMap,
     future::Future,
+    ops::ControlFlow,
     sync::{Arc, atomic::Ordering},
 };
 use tokio::sync::watch;
@@ -45,8 +46,42 @@ impl<M: StateMachine> Node<M> {
         transport: Arc<dyn Transport>,
     ) -> Result<Node<M>, Error> {
         let erased: Arc<dyn AnyMachine> = Arc::new(Erased(machine.clone()));
-        let inner = Inner::start(options, start, erased, transport).await?;
+        let inner = Inner::start(options, None, start, erased, transport).await?;
         Ok(Node { machine, inner })
+    }
+
+    /// Starts as [`Node::start`] does, on a log that the caller has already read with the same options.
+    pub async fn start_inspected(
+        options: Options,
+        log: InspectedLog,
+        start: Start,
+        machine: Arc<M>,
+        transport: Arc<dyn Transport>,
+    ) -> Result<Node<M>, Error> {
+        let erased: Arc<dyn AnyMachine> = Arc::new(Erased(machine.clone()));
+        let inner = Inner::start(options, Some(log), start, erased, transport).await?;
+        Ok(Node { machine, inner })
+    }
+
+    /// Returns whether the log has lost its end, and the member has not got it back from its group yet.
+    pub fn is_recovering(&self) -> bool {
+        self.inner.recovery.is_recovering()
+    }
+
+    /// Verifies the log's files, as [`keelson_wal::Wal::scrub`] describes. It blocks.
+    pub fn scrub_log(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> std::io::Result<()> {
+        self.inner.wal.scrub(pace).map_err(std::io::Error::other)
+    }
+
+    /// Describes the damage that a scrub has found in the log.
+    pub fn log_damage(&self) -> Option<String> {
+        self.inner.wal.damage()
+    }
+
+    /// Purges the log up to the last flush of the state, and begins the next flush. Repeated calls remove a damaged
+    /// segment once all of its entries are applied.
+    pub async fn purge_damaged_log(&self) -> Result<(), Error> {
+        self.inner.purge_damaged_log().await
     }
 
     pub fn machine(&self) -> &Arc<M> {
@@ -185,6 +220,10 @@ impl<M: StateMachine> Node<M> {
     /// Size and work of the log, for metrics.
     pub fn log_stats(&self) -> keelson_wal::Stats {
         self.inner.wal.stats()
+    }
+    /// Returns the newest entry of the log, which may not be durable yet.
+    pub fn last_log_entry(&self) -> Option<keelson_wal::EntryId> {
+        self.inner.wal.state().last
     }
     /// The oldest index still in the log, if any entry is.
     pub fn first_log_index(&self) -> Option<u64> {

@@ -83,6 +83,8 @@ pub struct Options {
     pub cluster_id: u64,
     /// Folder of the log; made if absent.
     pub dir: PathBuf,
+    /// The file that records where the log ends. It belongs outside `dir`, so that it outlives the loss of that.
+    pub end_mark: Option<PathBuf>,
     pub timers: Timers,
     /// Size of one file of the log.
     pub segment_bytes: u64,
@@ -108,6 +110,7 @@ impl Options {
             node_id,
             cluster_id,
             dir: dir.into(),
+            end_mark: None,
             timers: Timers::default(),
             segment_bytes: 64 << 20,
             flush_log_bytes: 32 << 20,

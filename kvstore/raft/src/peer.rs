@@ -126,19 +126,30 @@ impl PeerHandler {
     }
 
     pub fn vote(&self, request: pb::VoteRequest) -> BoxFuture<'_, Result<pb::VoteResponse, TransportError>> {
-        Box::pin(async move {
-            let (inner, _) = self.enter(request.head)?;
-            let response = inner.raft.vote(wire::vote_from(request)?).await;
-            response.map(|r| wire::voted_to(&r)).map_err(from_raft)
-        })
+        Box::pin(self.respond_to_candidate(request, false))
     }
 
     pub fn pre_vote(&self, request: pb::VoteRequest) -> BoxFuture<'_, Result<pb::VoteResponse, TransportError>> {
-        Box::pin(async move {
-            let (inner, _) = self.enter(request.head)?;
-            let response = inner.raft.pre_vote(wire::vote_from(request)?).await;
-            response.map(|r| wire::voted_to(&r)).map_err(from_raft)
-        })
+        Box::pin(self.respond_to_candidate(request, true))
+    }
+
+    async fn respond_to_candidate(
+        &self,
+        request: pb::VoteRequest,
+        is_pre_vote: bool,
+    ) -> Result<pb::VoteResponse, TransportError> {
+        let (inner, _) = self.enter(request.head)?;
+        let request = wire::vote_from(request)?;
+        let may_vote = inner.recovery.may_vote_on(&request);
+        // A refusal needs this member's vote and last entry, which a pre-vote returns without changing anything.
+        let response = if is_pre_vote || !may_vote {
+            inner.raft.pre_vote(request).await
+        } else {
+            inner.raft.vote(request).await
+        };
+        let mut response = response.map_err(from_raft)?;
+        response.vote_granted &= may_vote;
+        Ok(wire::voted_to(&response))
     }
 
     pub fn snapshot(
@@ -162,6 +173,10 @@ impl PeerHandler {
         Box::pin(async move {
             let (inner, _) = self.enter(request.head)?;
             let request = wire::transfer_from(request)?;
+            if inner.recovery.is_recovering() {
+                let refused = "the member is recovering the end of its log".to_owned();
+                return Ok(pb::TransferLeaderResponse { refused });
+            }
             let refused = match inner.raft.handle_transfer_leader(request).await {
                 Ok(Ok(())) => String::new(),
                 Ok(Err(e)) => e.to_string(),

@@ -1,6 +1,6 @@
 //! How a node comes up: open the log, check it against the state machine, seed what is new, build the core, lead.
 use crate::{
-    Error, LeaderState, Options, Start,
+    Error, InspectedLog, LeaderState, Options, Start,
     context::Context,
     inner::RaftHandle,
     log_store::LogStore,
@@ -26,16 +26,15 @@ const MESSAGE_ENTRIES_MAX: u64 = 4096;
 /// Payload bytes read at once while the log is searched for its last membership.
 const SEARCH_BYTES: usize = 4 << 20;
 
-/// Opening reads the whole log once, so it happens off the runtime.
-pub(crate) async fn open_log(options: &Options) -> Result<Wal, Error> {
-    let mut wal = keelson_wal::Options::new(&options.dir);
-    wal.cluster_id = options.cluster_id;
-    wal.node_id = options.node_id;
-    wal.segment_bytes = options.segment_bytes;
-    if let Some(disk) = &options.disk {
-        wal.disk = disk.clone();
-    }
-    match runtime::spawn_blocking(move || Wal::open(wal)).await {
+/// Reads the whole log, off the runtime.
+pub(crate) async fn inspect_log(options: Options) -> Result<InspectedLog, Error> {
+    let inspected = runtime::spawn_blocking(move || InspectedLog::read(&options)).await;
+    inspected.map_err(|error| Error::Fatal(format!("read the log: {error}")))?
+}
+
+/// Opens the log for writing, off the runtime.
+pub(crate) async fn open_log(log: InspectedLog) -> Result<Wal, Error> {
+    match runtime::spawn_blocking(move || Wal::resume(log.inspection)).await {
         Ok(opened) => opened.map_err(|e| Error::Fatal(e.to_string())),
         Err(e) => Err(Error::Fatal(format!("open the log: {e}"))),
     }
@@ -77,7 +76,7 @@ pub(crate) fn check_against_machine(
     Ok(())
 }
 
-fn config(options: &Options) -> Result<Arc<Config>, Error> {
+fn config(options: &Options, is_recovering: bool) -> Result<Arc<Config>, Error> {
     let times = Times::of(&options.timers);
     let config = Config {
         cluster_name: format!("{:x}", options.cluster_id),
@@ -98,6 +97,7 @@ fn config(options: &Options) -> Result<Arc<Config>, Error> {
         allow_log_reversion: Some(true),
         // Turned on when there is a second member: alone there is nobody to time out, and idle costs nothing.
         enable_tick: false,
+        enable_elect: !is_recovering,
         // A leader that hears no quorum falls silent for a while, so that those whom it still reaches can elect another.
         quorum_loss_probe_interval: Some(times.max.saturating_mul(2).saturating_add(times.heartbeat)),
         ..Config::default()
@@ -109,7 +109,9 @@ fn config(options: &Options) -> Result<Arc<Config>, Error> {
 }
 
 /// Makes a change of the log and waits until it is durable.
-async fn durable(change: impl FnOnce(keelson_wal::Callback) -> Result<(), keelson_wal::Error>) -> Result<(), Error> {
+pub(crate) async fn durable(
+    change: impl FnOnce(keelson_wal::Callback) -> Result<(), keelson_wal::Error>,
+) -> Result<(), Error> {
     let fatal = |e: keelson_wal::Error| Error::Fatal(e.to_string());
     let (tx, rx) = oneshot::channel();
     change(Box::new(move |result| drop(tx.send(result)))).map_err(fatal)?;
@@ -249,8 +251,9 @@ pub(crate) async fn build(
     context: Arc<Context>,
     parts: Parts,
     demand: Arc<Demand>,
+    is_recovering: bool,
 ) -> Result<RaftHandle, Error> {
-    let config = config(options)?;
+    let config = config(options, is_recovering)?;
     let (marker, progress) = (parts.marker.clone(), parts.progress.clone());
     let adapter = MachineAdapter::new(parts).map_err(|e| Error::Fatal(format!("read the applied state: {e}")))?;
     let store = LogStore::new(wal.clone(), marker.clone(), demand, context.published.clone());

@@ -1,6 +1,9 @@
-//! Looks at the log of a member that does not run, and at how the state stands to it.
+//! Inspects the log of a member that is not running, and compares it with the state. Nothing here changes a file.
 use crate::{Error, Options, marker::Marker, start::check_against_machine};
 use keelson_mvcc::AppliedState;
+use keelson_wal::{EntryId, Inspection};
+use std::fmt;
+use std::path::PathBuf;
 
 /// What is in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -15,22 +18,131 @@ pub struct LogReport {
     pub torn: bool,
     /// A snapshot was being put in, or the folder was restored and never started on.
     pub installing: bool,
+    /// Whether the log has lost its end, which the member will get back from its group.
+    pub recovering: bool,
 }
 
-/// Reads every frame. What would keep the member from starting is the error.
-pub fn verify_log(options: &Options, applied: &AppliedState) -> Result<LogReport, Error> {
-    let mut wal = keelson_wal::Options::new(&options.dir);
-    wal.cluster_id = options.cluster_id;
-    wal.node_id = options.node_id;
-    let checked = keelson_wal::check(&wal).map_err(|e| Error::Fatal(e.to_string()))?;
-    let installing = Marker::of(&options.dir).get()?;
-    check_against_machine(&checked.state, applied, installing)?;
-    Ok(LogReport {
-        first: checked.state.first,
-        last: checked.state.last.map(|last| (last.index, last.term)),
-        purged: checked.state.purged.map(|purged| purged.index),
-        segments: checked.segments,
-        torn: checked.torn,
-        installing: installing.is_some(),
-    })
+/// The entries that a member has lost with the end of its log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LostEntries {
+    /// The directory of the log.
+    pub directory: PathBuf,
+    /// The index of the last entry that the log or the state still holds.
+    pub last_kept: u64,
+    /// The index of the last entry that the log is known to have had.
+    pub last_written: u64,
+}
+
+impl fmt::Display for LostEntries {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "the log in {} has lost its end: ", self.directory.display())?;
+        if self.last_written > self.last_kept {
+            write!(
+                formatter,
+                "entries {} to {} are missing",
+                self.last_kept + 1,
+                self.last_written
+            )
+        } else {
+            write!(
+                formatter,
+                "the entries after {} are missing, if there were any",
+                self.last_kept
+            )
+        }
+    }
+}
+
+/// A log that has been read and not changed. It keeps other processes out of the directory.
+pub struct InspectedLog {
+    pub(crate) inspection: Inspection,
+    installing: Option<EntryId>,
+    directory: PathBuf,
+    node_id: u64,
+}
+
+impl InspectedLog {
+    /// Reads every frame, so it is not for an async thread.
+    pub fn read(options: &Options) -> Result<InspectedLog, Error> {
+        let mut wal = keelson_wal::Options::new(&options.dir);
+        wal.end_mark.clone_from(&options.end_mark);
+        wal.cluster_id = options.cluster_id;
+        wal.node_id = options.node_id;
+        wal.segment_bytes = options.segment_bytes;
+        if let Some(disk) = &options.disk {
+            wal.disk = disk.clone();
+        }
+        Ok(InspectedLog {
+            inspection: Inspection::read(wal).map_err(|error| Error::Fatal(error.to_string()))?,
+            installing: Marker::of(&options.dir).get()?,
+            directory: options.dir.clone(),
+            node_id: options.node_id,
+        })
+    }
+
+    /// Returns what is missing if the log has lost its end.
+    pub fn lost_entries(&self, applied: &AppliedState) -> Option<LostEntries> {
+        Some(LostEntries {
+            last_written: self.inspection.lost_end()?.last_written.index,
+            last_kept: self
+                .inspection
+                .state()
+                .last
+                .unwrap_or_default()
+                .index
+                .max(applied.index),
+            directory: self.directory.clone(),
+        })
+    }
+
+    /// Fails if the member must not start. `leaves_group` is set for [`crate::Start::ForceNew`].
+    pub fn check(&self, applied: &AppliedState, leaves_group: bool) -> Result<LogReport, Error> {
+        self.check_state(applied)?;
+        let lost_end = self.inspection.lost_end();
+        let has_other_voters = lost_end
+            .iter()
+            .flat_map(|lost| &lost.voters)
+            .any(|id| *id != self.node_id);
+        if let Some(lost) = self.lost_entries(applied)
+            && (leaves_group || !has_other_voters)
+        {
+            return Err(Error::Fatal(format!(
+                "{lost}. They may hold acknowledged writes. Put the files back, or restore this member from a snapshot, \
+                 or start it once with --accept-log-loss to continue without them"
+            )));
+        }
+        let state = self.inspection.state();
+        Ok(LogReport {
+            first: state.first,
+            last: state.last.map(|last| (last.index, last.term)),
+            purged: state.purged.map(|purged| purged.index),
+            segments: self.inspection.segments(),
+            torn: self.inspection.is_torn(),
+            installing: self.installing.is_some(),
+            recovering: lost_end.is_some(),
+        })
+    }
+
+    /// Fails if the state and the log do not fit together for another reason than a lost end of the log.
+    pub fn check_state(&self, applied: &AppliedState) -> Result<(), Error> {
+        let mut log = self.inspection.state();
+        if self.inspection.lost_end().is_some() {
+            // The state may be ahead of what is left, and the last purge may be among what is lost.
+            log.last = Some(EntryId {
+                term: applied.term,
+                index: applied.index,
+            });
+            if let Some(first @ 2..) = log.first {
+                log.purged = Some(EntryId {
+                    term: 0,
+                    index: first - 1,
+                });
+            }
+        } else if self.inspection.segments() == 0 {
+            // A restored directory has no log yet, which will begin after the restored state.
+            log.purged = self.installing;
+        }
+        check_against_machine(&log, applied, self.installing)
+    }
 }

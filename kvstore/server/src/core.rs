@@ -57,8 +57,7 @@ pub struct Core {
     pub trimmed: watch::Sender<i64>,
     /// Why this member can go on no longer.
     pub failure: watch::Sender<Option<Ended>>,
-    /// The first error of the storage engine that a read has met.
-    pub damage: std::sync::OnceLock<String>,
+    pub scrubs: crate::damage::ScrubMetrics,
 }
 
 impl Core {
@@ -78,14 +77,6 @@ impl Core {
             tracing::warn!(error = %Ended::Removed, "server error");
             tracing::warn!("data-dir used by this member must be removed");
         }
-    }
-
-    /// The status for a read that failed. Clients learn no cause of a storage error, so it is kept for the embedder.
-    pub(crate) fn read_failed(&self, error: ReadError) -> Status {
-        if let ReadError::Storage(cause) = &error {
-            self.damage.get_or_init(|| cause.to_string());
-        }
-        status::read(error)
     }
 
     /// Gives back the space of what compactions have removed.
@@ -216,7 +207,7 @@ impl Core {
                     .txn_read(&r)
                     .inspect(|response| slow.tell_txn(begun, &r, response))
             };
-            let response = runtime::Bulky::new(aside_if(is_long, read).await?.map_err(|e| self.read_failed(e))?);
+            let response = runtime::Bulky::new(aside_if(is_long, read).await?.map_err(status::read)?);
             self.still_allowed(&asker)?;
             response.into_inner()
         } else {
@@ -259,9 +250,12 @@ impl Core {
         if physical {
             let mut trimmed = self.trimmed.subscribe();
             trimmed
-                .wait_for(|done| *done >= revision)
+                .wait_for(|done| *done >= revision || self.store.damage().is_some())
                 .await
                 .map_err(|_| status::stopped())?;
+            if let Some(damage) = self.store.damage().filter(|_| self.store.trimmed() < revision) {
+                return Err(status::storage(&keelson_mvcc::StorageError(damage)));
+            }
         }
         response.header = self.complete(response.header);
         Ok(response)
@@ -312,7 +306,11 @@ impl Core {
             raft_index: self.log.committed_index(),
             raft_term: term,
             raft_applied_index: self.log.applied_index(),
-            errors: no_leader.into_iter().chain(alarms).collect(),
+            errors: no_leader
+                .into_iter()
+                .chain(alarms)
+                .chain(self.public_damage_summary().map(str::to_owned))
+                .collect(),
             db_size_in_use: bytes(live),
             is_learner: self.log.is_learner(),
             storage_version: meta.version,

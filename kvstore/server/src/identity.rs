@@ -56,8 +56,17 @@ impl Identity {
         }
     }
 
-    /// Durable when it returns; a half-written one is never seen.
+    /// Gives the directory to a new member. The end mark of an earlier member with the same ids is removed.
     pub fn store(&self, data_dir: &Path) -> Result<(), Error> {
+        let end_mark = data_dir.join(crate::data_directory::END_MARK_FILE);
+        match std::fs::remove_file(&end_mark) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(context("remove", &end_mark, error)),
+            _ => self.rewrite(data_dir),
+        }
+    }
+
+    /// Writes the file, atomically and durably.
+    pub fn rewrite(&self, data_dir: &Path) -> Result<(), Error> {
         let path = data_dir.join(FILE);
         let written = || atomic::write(&path, &serde_json::to_vec(self)?, atomic::PUBLIC);
         written().map_err(|e| context("write", &path, e))

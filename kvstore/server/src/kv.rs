@@ -93,9 +93,16 @@ impl Kv {
         needs.map_err(|e| status::storage(&e))
     }
 
-    /// The first error of the storage engine that a read has met since the start, such as a wrong checksum in a file.
+    /// Describes the damage that the scrub or any other operation has found in this member's files.
     pub fn damage(&self) -> Option<String> {
-        self.core.upgrade()?.damage.get().cloned()
+        self.core.upgrade()?.damage()
+    }
+
+    /// Returns whether this member's log is damaged or has lost its end, and the member is repairing that by itself.
+    pub fn is_repairing_log(&self) -> bool {
+        self.core
+            .upgrade()
+            .is_some_and(|core| core.store.damage().is_none() && core.public_damage_summary().is_some())
     }
 
     /// One watch stream, as the Watch RPC: requests in, responses out. It ends when the receiver is dropped.

@@ -26,6 +26,8 @@ mod check;
 mod cluster;
 mod core;
 mod corrupt;
+mod damage;
+mod data_directory;
 mod dial;
 #[cfg(test)]
 mod direct;

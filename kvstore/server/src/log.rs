@@ -49,10 +49,17 @@ pub trait Log: Send + Sync + 'static {
     /// Resolves when storage has failed, or when this member was removed.
     async fn failed(&self) -> RaftError;
     async fn shutdown(&self) -> Result<(), RaftError>;
+    /// Returns the Raft node, which owns the log's files. The logs of unit tests have none.
+    fn node(&self) -> Option<&Node<WatchedStore>> {
+        None
+    }
 }
 
 #[async_trait]
 impl Log for Node<WatchedStore> {
+    fn node(&self) -> Option<&Node<WatchedStore>> {
+        Some(self)
+    }
     async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError> {
         Node::propose(self, command).await
     }

@@ -128,7 +128,7 @@ impl RangePieces {
             };
             read(&piece)
         };
-        let (piece, took) = read.map_err(|e| self.core.read_failed(e))?;
+        let (piece, took) = read.map_err(status::read)?;
         self.took += took;
         Ok(Some(piece))
     }

@@ -93,7 +93,7 @@ impl Core {
 
     fn range_failed(&self, begun: Instant, error: ReadError) -> Status {
         self.metrics.requests.ranged(false, begun.elapsed());
-        self.read_failed(error)
+        status::read(error)
     }
 
     fn finish_range(&self, asker: &Asker, mut response: pb::RangeResponse) -> Result<pb::RangeResponse, Status> {

@@ -20,11 +20,12 @@ use crate::slow::{SlowApplies, WatchedStore};
 use crate::threads::Threads;
 use crate::watch::Hub;
 use crate::{
-    AutoCompaction, Error, Options, Peers, Serves, auto_compact, bootstrap, corrupt, http, listener, peer, trim,
+    AutoCompaction, Error, Options, Peers, Serves, auto_compact, bootstrap, corrupt, damage, data_directory, http,
+    listener, peer, trim,
 };
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use keelson_mvcc::{CACHE_BYTES_DEFAULT, Store};
+use keelson_mvcc::Store;
 use keelson_raft::{Member, Node, Start, Timers, runtime};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -121,11 +122,25 @@ impl Server {
             identity.store(&options.data_dir)?;
         }
         let metrics = Arc::new(Metrics::new(options.extensive_metrics).map_err(Error::Start)?);
-        let store = open_store(&options)?;
+        let mut raft = raft_options(&options, &identity);
+        raft.disk = Some(metrics.log_disk(options.unsafe_no_fsync));
+        raft.applies_apart = threads.is_split();
+        let opening = runtime::spawn_blocking(move || (data_directory::open(&options, &raft), options, raft));
+        let (opened, options, mut raft) = opening.await.map_err(|e| start_error("open the data directory", e))?;
+        let (log, store) = opened?;
+        let weak_store = Arc::downgrade(&store);
+        raft.was_removed = Some(Arc::new(move |id| {
+            weak_store.upgrade().is_some_and(|store| store.was_removed(id))
+        }));
         metrics.time_commits(&store);
-        refuse_removed(&identity, &store, &options)?;
-        if options.reclaim_threshold_bytes > 0 {
-            reclaim(&store, options.reclaim_threshold_bytes).await?;
+        if options.reclaim_threshold_bytes > 0
+            && let Err(error) = reclaim(&store, options.reclaim_threshold_bytes).await
+        {
+            // The member reports damage once it runs, and serves what it can read.
+            if store.damage().is_none() {
+                return Err(error);
+            }
+            tracing::error!(%error, "the defragmentation has met damage");
         }
         // Before the log is replayed: a lease granted or revoked there has to be seen.
         let lessor = Lessor::start(
@@ -134,9 +149,6 @@ impl Server {
             options.lease_checkpoint_interval,
             metrics.clone(),
         );
-        let mut raft = raft_options(&options, &identity, &store);
-        raft.disk = Some(metrics.log_disk(options.unsafe_no_fsync));
-        raft.applies_apart = threads.is_split();
         let start = if options.force_new_cluster {
             Start::ForceNew
         } else {
@@ -156,7 +168,7 @@ impl Server {
         });
         let starting = threads
             .raft
-            .spawn(Node::start(raft, start, machine, members.clone()).boxed());
+            .spawn(Node::start_inspected(raft, log, start, machine, members.clone()).boxed());
         let node = AbortOnDropHandle::new(starting)
             .await
             .map_err(|e| start_error("start the log", e))?
@@ -165,7 +177,7 @@ impl Server {
         let node = Arc::new(node);
         let weak_node = Arc::downgrade(&node);
         let parts = Parts {
-            identity,
+            identity: identity.clone(),
             store,
             lessor,
             log: node,
@@ -179,12 +191,16 @@ impl Server {
         // Before anything waits for the others: they wait for this one.
         let Server { core, tasks, stop, .. } = &server;
         peer::serve(peer_ports, &options.peers, core, handler, &members, tasks, stop);
+        let scrubbing = damage::scrub_regularly(core.clone(), identity, options.data_dir.clone(), stop.clone()).boxed();
         // One that never had any data has none to compare.
         let check = options.checks.initial && !is_new;
         if let Err(error) = server.serve(options, listeners, check).await {
+            // It holds the store, which the shutdown waits for.
+            drop(scrubbing);
             server.shutdown().await;
             return Err(error);
         }
+        server.tasks.spawn(scrubbing);
         Ok(server)
     }
 
@@ -242,7 +258,7 @@ impl Server {
             snapshots: crate::archive::room(),
             compacted,
             failure: watch::Sender::new(None),
-            damage: OnceLock::new(),
+            scrubs: damage::ScrubMetrics::default(),
             threads,
         });
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
@@ -488,9 +504,8 @@ fn flush_entries(snapshot_count: u64, own: u64) -> u64 {
     }
 }
 
-fn raft_options(options: &Options, identity: &Identity, store: &Arc<Store>) -> keelson_raft::Options {
-    let dir = options.wal_dir.clone().unwrap_or_else(|| options.data_dir.join("log"));
-    let mut raft = keelson_raft::Options::new(identity.member_id, identity.cluster_id, dir);
+fn raft_options(options: &Options, identity: &Identity) -> keelson_raft::Options {
+    let mut raft = data_directory::log_options(identity, &options.data_dir, options.wal_dir.as_deref());
     raft.timers = timers(options);
     raft.catchup_entries = options.catchup_entries;
     raft.flush_entries = flush_entries(options.snapshot_count, raft.flush_entries);
@@ -499,34 +514,7 @@ fn raft_options(options: &Options, identity: &Identity, store: &Arc<Store>) -> k
         peer_urls: options.peers.advertise_urls.clone(),
         ..Member::default()
     };
-    let store = Arc::downgrade(store);
-    let was_removed = move |id| store.upgrade().is_some_and(|store| store.was_removed(id));
-    raft.was_removed = Some(Arc::new(was_removed));
     raft
-}
-
-/// Nobody would talk to a member that its cluster has removed.
-fn refuse_removed(identity: &Identity, store: &Store, options: &Options) -> Result<(), Error> {
-    if options.force_new_cluster || !store.was_removed(identity.member_id) {
-        return Ok(());
-    }
-    Err(Error::Removed(format!(
-        "{}: {:x} cannot come back. Empty {} and add it again as a new member",
-        Ended::Removed,
-        identity.member_id,
-        options.data_dir.display()
-    )))
-}
-
-fn open_store(options: &Options) -> Result<Arc<Store>, Error> {
-    let cache_bytes = if options.cache_bytes == 0 {
-        CACHE_BYTES_DEFAULT
-    } else {
-        options.cache_bytes
-    };
-    let path = options.data_dir.join("state");
-    make_private_dir(&path)?;
-    Store::open(&keelson_mvcc::Options { path, cache_bytes }).map_err(|e| start_error("open the store", e))
 }
 
 /// Gives back the space of what was deleted, if that is worth it. Told in etcd's words, which tools look for.

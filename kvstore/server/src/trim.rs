@@ -41,7 +41,8 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
     loop {
         let mut slices = 0u64;
         let begun = Instant::now();
-        while core.store.trim_pending() && !stop.is_cancelled() {
+        // Deletions would make RocksDB rewrite a damaged table, after which it takes no writes.
+        while core.store.trim_pending() && core.store.damage().is_none() && !stop.is_cancelled() {
             let (trimmer, stopped) = (core.clone(), stop.clone());
             let pass = runtime::spawn_aside("compaction", move || pass(&trimmer, &stopped));
             match pass.await {
@@ -53,6 +54,10 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
                     }
                 }
                 Ok(Ok((more, _))) => slices += more,
+                Ok(Err(error)) if core.store.damage().is_some() => {
+                    tracing::error!(%error, "the compaction has met damage, and is suspended");
+                    slices = 0;
+                }
                 Ok(Err(error)) => {
                     core.fail(format!("compaction: {error}"));
                     return;

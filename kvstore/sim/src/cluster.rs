@@ -21,6 +21,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 const CLUSTER_ID: u64 = 0xc1;
+/// The end mark is among the log's files here, so that it moves to each new life with them.
+const END_MARK_FILE: &str = "log-end";
 /// Small, so that the log is purged and snapshots are sent.
 const FLUSH_ENTRIES: u64 = 30;
 const CATCHUP_ENTRIES: u64 = 10;
@@ -80,6 +82,19 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the segments of a log, oldest first.
+pub fn segments(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut segments = Vec::new();
+    for file in std::fs::read_dir(directory)? {
+        let path = file?.path();
+        if path.extension().is_some_and(|extension| extension == "wal") {
+            segments.push(path);
+        }
+    }
+    segments.sort();
+    Ok(segments)
 }
 
 impl Cluster {
@@ -151,6 +166,11 @@ impl Cluster {
         Some(self.places.borrow().get(&id)?.life.as_ref()?.disk.clone())
     }
 
+    /// Returns the directory of a member's log.
+    pub fn log_directory(&self, id: u64) -> Option<PathBuf> {
+        Some(self.places.borrow().get(&id)?.dir.clone())
+    }
+
     pub fn owner(&self, id: u64) -> Option<Owner> {
         Some(self.places.borrow().get(&id)?.life.as_ref()?.owner)
     }
@@ -175,6 +195,11 @@ impl Cluster {
         if let Some(place) = self.places.borrow_mut().get_mut(&id) {
             place.may_fail = true;
         }
+    }
+
+    /// Returns whether the member was told to stop, or its disk to fail.
+    pub fn may_fail(&self, id: u64) -> bool {
+        self.places.borrow().get(&id).is_some_and(|place| place.may_fail)
     }
 
     /// Members that ended by themselves.
@@ -242,6 +267,7 @@ impl Cluster {
             election: ELECTION,
             ..Timers::default()
         };
+        options.end_mark = Some(place.dir.join(END_MARK_FILE));
         options.segment_bytes = SEGMENT_BYTES;
         options.flush_entries = FLUSH_ENTRIES;
         options.catchup_entries = CATCHUP_ENTRIES;
@@ -264,6 +290,13 @@ impl Cluster {
         self.executor.spawn(owner, keep_house(self.executor.clone(), id, store));
         let cluster = self.clone();
         self.executor.spawn(owner, async move {
+            if cluster.options.bug == Bug::RecoveringMemberVotes
+                && let Ok(log) = keelson_raft::InspectedLog::read(&options)
+                && log.lost_entries(&machine.applied_state()).is_some()
+                && let Err(error) = keelson_raft::accept_loss(log, machine.applied_state()).await
+            {
+                return cluster.ended(id, owner, error);
+            }
             let transport = cluster.network.transport(id);
             match Node::start(options, start, machine, transport).await {
                 Ok(node) => cluster.started(id, owner, node).await,
@@ -308,14 +341,7 @@ impl Cluster {
         let Some(place) = places.get_mut(&id).filter(|p| p.life.is_none()) else {
             return Ok(false);
         };
-        let mut segments = Vec::new();
-        for file in std::fs::read_dir(&place.dir)? {
-            let path = file?.path();
-            if path.extension().is_some_and(|e| e == "wal") {
-                segments.push(path);
-            }
-        }
-        segments.sort();
+        let mut segments = segments(&place.dir)?;
         segments.pop();
         let mut rng = self.executor.rng.borrow_mut();
         let Some(path) = rng.pick(&segments) else {
@@ -366,8 +392,7 @@ async fn write_log(executor: Rc<Executor>, disk: Arc<SimDisk>) {
             runtime::sleep(Duration::from_nanos(delay)).await;
             match disk.step() {
                 Step::Wrote => {}
-                Step::Idle => break,
-                Step::Ended => return,
+                Step::Idle | Step::Ended => break,
             }
         }
     }

@@ -106,6 +106,11 @@ impl SimDisk {
         step
     }
 
+    /// Makes everything that was written durable, as the kernel does after some seconds.
+    pub fn write_back(&self) {
+        self.state.lock().unsynced.clear();
+    }
+
     /// The power goes. A batch that waits may be on its way to the disk just now.
     pub fn crash(&self, rng: &mut Rng) -> io::Result<()> {
         if rng.chance(1, 2) {
@@ -197,6 +202,15 @@ impl Disk for SimDisk {
         let inode = file.metadata()?.ino();
         state.unsynced.retain(|write| write.inode != inode);
         Ok(())
+    }
+
+    fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
+        // With a mark, the member would notice the lie, and the simulator's own checks would not be tested.
+        if self.lie != Lie::None {
+            return Ok(());
+        }
+        self.write_at(file, bytes, 0)?;
+        if sync { self.sync(file) } else { Ok(()) }
     }
 
     fn random(&self) -> u32 {

@@ -45,6 +45,7 @@ pub async fn run(cluster: Rc<Cluster>, stop: Rc<Cell<bool>>) {
                 change(&cluster, next_id);
                 next_id += 1;
             }
+            16 | 19 | 20 if cluster.options.cuts_logs => crate::log_cuts::cut_logs(&cluster),
             // One a seed: a group of three cannot lose two, and one of two cannot lose one.
             16 if !flipped && can_lose_one(&cluster) => flipped = flip(&cluster),
             17 => stop_one(&cluster, stop.clone()),

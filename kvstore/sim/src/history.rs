@@ -55,6 +55,8 @@ pub struct Counts {
     /// Members that were replaced because their log was found damaged, and members that were stopped in order.
     pub damaged: u64,
     pub stopped: u64,
+    /// Logs whose end was truncated, zeroed or deleted.
+    pub log_cuts: u64,
 }
 
 fn fail(why: String) {

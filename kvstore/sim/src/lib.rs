@@ -23,6 +23,7 @@ mod disk;
 mod executor;
 mod faults;
 mod history;
+mod log_cuts;
 mod machine;
 mod model;
 mod network;

@@ -18,6 +18,8 @@ pub enum Bug {
     GuardsJudgedEarly,
     /// Whoever keeps the leases' time is not told of an installed state.
     InstallForgetsLeases,
+    /// A member takes the lost end of its log for a crash, and votes.
+    RecoveringMemberVotes,
 }
 
 #[derive(Clone, Debug)]
@@ -32,6 +34,8 @@ pub struct Options {
     pub applies_apart: bool,
     /// Of a thousand votes, how many the voter does not survive: it dies before it can answer, and is back at once.
     pub voters_die_permille: u64,
+    /// Whether logs lose their ends. Such a run flips no bit, since a member is replaced for that.
+    pub cuts_logs: bool,
     /// Keep every line of the trace, not the last ones only.
     pub keep_trace: bool,
     /// Where the members' folders are made; removed at the end.
@@ -48,6 +52,7 @@ impl Options {
             bug: Bug::None,
             applies_apart: seed % 4 >= 2,
             voters_die_permille: 0,
+            cuts_logs: seed.is_multiple_of(3),
             keep_trace: false,
             root: if memory.is_dir() { memory } else { std::env::temp_dir() },
         }

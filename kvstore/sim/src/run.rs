@@ -200,7 +200,8 @@ fn agrees(cluster: &Rc<Cluster>) -> bool {
     cluster
         .ids()
         .iter()
-        .all(|id| !members.members.contains_key(id) || applied(cluster, *id) == Some(last))
+        .filter(|id| members.members.contains_key(id))
+        .all(|id| applied(cluster, *id) == Some(last) && cluster.node(*id).is_some_and(|node| !node.is_recovering()))
 }
 
 fn applied(cluster: &Cluster, id: u64) -> Option<u64> {

@@ -29,6 +29,7 @@ fn check(bug: Bug, members: u64, seeds_max: u64, says: &[&str]) {
     let options = Options {
         bug,
         members,
+        cuts_logs: bug == Bug::RecoveringMemberVotes,
         ..Options::new(0)
     };
     check_with(&options, seeds_max, says);
@@ -69,6 +70,7 @@ fn a_forgotten_vote_is_found() {
     ];
     let options = Options {
         bug: Bug::VoteNotDurable,
+        cuts_logs: false,
         members: 3,
         // It shows in the few milliseconds between a vote and the first entry of whom it elects.
         voters_die_permille: 300,
@@ -95,4 +97,14 @@ fn a_guard_judged_too_early_is_found() {
 #[test]
 fn an_installation_that_forgets_leases_is_found() {
     check(Bug::InstallForgetsLeases, 3, 40, &["and told of"]);
+}
+
+#[test]
+fn a_member_that_votes_with_a_cut_log_is_found() {
+    check(
+        Bug::RecoveringMemberVotes,
+        3,
+        40,
+        &["another entry", "the model says", "self.committed()"],
+    );
 }

@@ -8,6 +8,7 @@ fn good(seed: u64, steps: u64) {
         let report = run(&Options {
             steps,
             applies_apart,
+            cuts_logs: false,
             ..Options::new(seed)
         })
         .unwrap();

@@ -43,6 +43,7 @@ fn the_first_seeds_violate_nothing() {
     assert!(sum(|c| c.events) > 25 * seeds);
     assert!(sum(|c| c.installs) > seeds / 4);
     assert!(sum(|c| c.crashes) > 5 * seeds);
+    assert!(sum(|c| c.log_cuts) > seeds / 7);
     assert!(sum(|c| c.changes) > seeds / 7);
 }
 

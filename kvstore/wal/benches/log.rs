@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use keelson_wal::{Entry, EntryId, Options, Wal, check};
+use keelson_wal::{Entry, EntryId, Inspection, Options, Wal};
 use std::sync::mpsc;
 
 const PAYLOAD_BYTES: usize = 1024;
@@ -62,7 +62,7 @@ fn recovery(c: &mut Criterion) {
     let mut group = c.benchmark_group("read back 50,000 of 1 KiB");
     group.throughput(Throughput::Bytes(RECOVERED_ENTRIES * PAYLOAD_BYTES as u64));
     group.sample_size(10);
-    group.bench_function("check", |b| b.iter(|| check(&options()).unwrap()));
+    group.bench_function("check", |b| b.iter(|| Inspection::read(options()).unwrap()));
     group.bench_function("open", |b| {
         b.iter_batched(
             || (),

@@ -11,6 +11,12 @@ pub trait Disk: Send + Sync + 'static {
     fn write_at(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()>;
     fn sync(&self, file: &File) -> io::Result<()>;
 
+    /// Overwrites the end mark, and syncs it if `sync` is set.
+    fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
+        file.write_all_at(bytes, 0)?;
+        if sync { file.sync_data() } else { Ok(()) }
+    }
+
     /// A number that is different each time. It need not be secret.
     fn random(&self) -> u32 {
         let mut hasher = std::collections::hash_map::RandomState::new().build_hasher();

@@ -32,6 +32,9 @@ pub enum Error {
     )]
     Version { file: PathBuf, found: u32, known: u32 },
 
+    #[error("the log in {dir} has lost its end")]
+    LostEnd { dir: PathBuf },
+
     /// The first failure of a write or sync; every later call answers with the same.
     #[error("the log failed and takes no more writes: {0}")]
     Poisoned(String),

@@ -20,16 +20,17 @@
 //! - Every segment but the last ends with a seal, and each frame names where its batch began: a batch is written
 //!   only when all before it is durable. So a frame that cannot be read is a torn tail only if no later batch
 //!   follows it; anything else is damage, and [`Wal::open`] refuses.
+//! - The end mark never passes the durable log. So a log that ends before it has lost data ([`LostEnd`]).
 //! - A write or sync that failed poisons the log. It is never tried again: the kernel may have dropped the pages.
 //!
 //! # Entry points
 //! [`Wal::open`], then [`Wal::append`], [`Wal::save_vote`], [`Wal::truncate_after`], [`Wal::purge`] with a callback
-//! each, [`Wal::append_held`] and [`Wal::write_here`], [`Wal::note_committed`], [`Wal::barrier`], [`Wal::read`], [`Wal::state`], [`Wal::close`]. [`check`] reads a log that nobody has open.
+//! each, [`Wal::append_held`] and [`Wal::write_here`], [`Wal::note_committed`], [`Wal::barrier`], [`Wal::read`], [`Wal::state`], [`Wal::close`].
+//! [`Inspection::read`] reads a log without changing it, and [`Wal::scrub`] verifies one that is open.
 //!
 //! # What a crash leaves
-//! Everything that was called back, and perhaps more: a prefix of what was queued. A bit that flips in the very last
-//! batch cannot be told from a torn write, as in any log; [`Wal::close`] ends with a batch of its own, so that after
-//! an orderly stop it can.
+//! Everything that was called back, and perhaps more: a prefix of what was queued. The end mark is written with
+//! each batch but rarely synced, so after a power failure it may be behind by the kernel's writeback delay.
 
 use std::time::Duration;
 
@@ -37,14 +38,17 @@ use std::time::Duration;
 mod seeded;
 
 mod disk;
+mod end_mark;
 mod error;
 mod folder;
 mod frame;
 mod inline;
+mod inspect;
 mod log;
 mod read;
-mod recover;
+mod resume;
 mod scan;
+mod scrub;
 mod segment;
 mod types;
 mod wal;
@@ -54,7 +58,7 @@ pub use disk::{Disk, OsDisk};
 pub use error::Error;
 pub use folder::make_dir;
 pub use inline::{InlineWriter, Step};
-pub use recover::{Checked, check};
+pub use inspect::{Inspection, LostEnd};
 pub use types::{Entry, EntryId, Options, State, Stats, Vote};
 pub use wal::{Callback, Wal};
 

@@ -3,7 +3,7 @@
 //! A segment starts with a header of 128 bytes that carries the vote and the purge point as they stood when it was
 //! made, so that older segments can go without taking state along. It is made under a temporary name and renamed when
 //! its header is durable: a segment that has its name has a header.
-use crate::{Disk, EntryId, Error, Vote, folder};
+use crate::{Disk, EntryId, Error, Vote, end_mark::Position, folder};
 use rustix::fs::FallocateFlags;
 use std::{
     fs::{self, File, OpenOptions},
@@ -114,6 +114,17 @@ pub(crate) struct Active {
     pub prewritten: u64,
 }
 
+impl Active {
+    /// Returns where the next frame goes.
+    pub(crate) fn position(&self) -> Position {
+        Position {
+            segment: self.id,
+            salt: self.file.salt,
+            offset: self.at,
+        }
+    }
+}
+
 pub(crate) fn segment_path(dir: &Path, id: u64) -> PathBuf {
     dir.join(format!("{id:016x}.wal"))
 }
@@ -131,8 +142,15 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
 pub(crate) struct DirLock(#[allow(dead_code, reason = "the open file is the lock")] File);
 
 impl DirLock {
+    const FILE: &str = "LOCK";
+
+    /// Takes the lock, unless that would create its file.
+    pub(crate) fn take_existing(dir: &Path) -> Result<Option<Self>, Error> {
+        dir.join(Self::FILE).exists().then(|| Self::take(dir)).transpose()
+    }
+
     pub(crate) fn take(dir: &Path) -> Result<Self, Error> {
-        let path = dir.join("LOCK");
+        let path = dir.join(Self::FILE);
         let file = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -154,12 +172,17 @@ pub(crate) struct Listing {
     /// Ids in ascending order.
     pub segments: Vec<u64>,
     pub spares: Vec<PathBuf>,
+    /// The files of segments whose creation was interrupted.
+    pub unfinished: Vec<PathBuf>,
 }
 
-/// Lists the folder and removes what an interrupted creation left.
+/// Lists the directory, which may be missing.
 pub(crate) fn list(dir: &Path) -> Result<Listing, Error> {
     let fail = |e: io::Error| Error::io(format!("list {}", dir.display()), e);
     let mut found = Listing::default();
+    if !dir.try_exists().map_err(fail)? {
+        return Ok(found);
+    }
     for entry in fs::read_dir(dir).map_err(fail)? {
         let path = entry.map_err(fail)?.path();
         let stem = path.file_stem().and_then(|s| s.to_str()).unwrap_or_default();
@@ -176,7 +199,7 @@ pub(crate) fn list(dir: &Path) -> Result<Listing, Error> {
                 }
             },
             Some("spare") => found.spares.push(path),
-            Some("tmp") => fs::remove_file(&path).map_err(fail)?,
+            Some("tmp") => found.unfinished.push(path),
             _ => {}
         }
     }
@@ -257,6 +280,38 @@ pub(crate) fn retire(dir: &Path, id: u64) -> Result<PathBuf, Error> {
     let (from, to) = (segment_path(dir, id), spare_path(dir, id));
     fs::rename(&from, &to).map_err(|e| Error::io(format!("retire segment {}", from.display()), e))?;
     Ok(to)
+}
+
+/// Returns whether the end of a segment's header is cut off or zeroed.
+pub(crate) fn is_blank(path: &Path) -> Result<bool, Error> {
+    let mut header = [0; SEGMENT_HEADER_BYTES];
+    match File::open(path).and_then(|file| file.read_exact_at(&mut header, 0)) {
+        Ok(()) => Ok(header.ends_with(&[0; 4]) && SegmentHeader::decode(path, &header).is_err()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(true),
+        Err(error) => Err(Error::io(format!("read {}", path.display()), error)),
+    }
+}
+
+/// Returns a name under which a damaged segment can be kept.
+pub(crate) fn unused_aside_path(path: &Path) -> PathBuf {
+    let mut number = 1;
+    loop {
+        let aside = path.with_extension(format!("damaged-{number}"));
+        if !aside.exists() {
+            return aside;
+        }
+        number += 1;
+    }
+}
+
+/// Takes a damaged segment out of the log, and keeps its file if there is one.
+pub(crate) fn set_aside(path: &Path) -> Result<(), Error> {
+    match fs::rename(path, unused_aside_path(path)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(Error::io(format!("rename {}", path.display()), error))
+        }
+        _ => Ok(()),
+    }
 }
 
 pub(crate) fn remove(path: &Path) -> Result<(), Error> {

@@ -52,6 +52,8 @@ pub struct Stats {
 #[derive(Clone)]
 pub struct Options {
     pub dir: PathBuf,
+    /// The file that records where the log ends. Without one, most losses of the log's end look like a crash.
+    pub end_mark: Option<PathBuf>,
     /// Kept in every segment and compared at open, so that folders are not mixed up.
     pub cluster_id: u64,
     pub node_id: u64,
@@ -66,6 +68,7 @@ impl Options {
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         Options {
             dir: dir.into(),
+            end_mark: None,
             cluster_id: 0,
             node_id: 0,
             segment_bytes: 64 << 20,

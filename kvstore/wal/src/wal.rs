@@ -1,18 +1,18 @@
 //! The handle: changes go into the queue in one order, reads come from memory or the files.
 use crate::{
-    Disk, Entry, EntryId, Error, HERE_BYTES_MAX, HERE_SYNC_MAX, InlineWriter, Options, PAYLOAD_BYTES_MAX,
+    Entry, EntryId, Error, HERE_BYTES_MAX, HERE_SYNC_MAX, InlineWriter, Inspection, Options, PAYLOAD_BYTES_MAX,
     QUEUE_BYTES_MAX, State, Stats, Vote,
-    folder::make_dir,
+    end_mark::Position,
     inline::Step,
     log::{Log, Slot},
     read::{self, READ_ENTRIES_MAX},
-    recover,
-    segment::{DirLock, SEGMENT_BYTES_MAX},
+    resume::{Resumed, resume},
+    segment::DirLock,
     writer::Writer,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -33,6 +33,12 @@ pub(crate) enum Op {
     Vote(Vote),
     Truncate(Option<EntryId>),
     Purge(EntryId),
+    /// Records the voters in the end mark.
+    Voters(Vec<u64>),
+    /// Removes the record of a lost end from the end mark.
+    EndRecovery,
+    /// Continues in a new segment if the present one is damaged.
+    LeaveDamagedSegment,
     /// Nothing to write; it only keeps its place in the order.
     Nothing,
 }
@@ -54,6 +60,10 @@ pub(crate) enum AtHand {
 
 pub(crate) struct Inner {
     pub log: Log,
+    /// The end of the last batch that was synced.
+    pub durable_position: Position,
+    /// What a scrub has found, by the id of the segment.
+    pub damaged_segments: BTreeMap<u64, String>,
     queue: VecDeque<Job>,
     queue_bytes: usize,
     last_job: u64,
@@ -197,10 +207,10 @@ impl Drop for Guard {
 /// A cheap handle; clones share the log. The last one that goes writes what is queued and closes.
 #[derive(Clone)]
 pub struct Wal {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     writer: Option<SharedWriter>,
     guard: Arc<Guard>,
-    disk: Arc<dyn Disk>,
+    pub(crate) options: Arc<Options>,
 }
 
 /// The writer, where nobody else drives it.
@@ -230,16 +240,33 @@ fn step(shared: &Shared, writer: &SharedWriter) -> Step {
 }
 
 impl Wal {
-    /// Opens the log in `options.dir`, or makes an empty one. Refuses what is in use, damaged or another member's.
+    /// Opens the log in `options.dir`, or creates an empty one. It refuses a log that is in use, is damaged, has lost
+    /// its end, or is another member's.
     pub fn open(options: Options) -> Result<Wal, Error> {
-        if !(4096..=SEGMENT_BYTES_MAX).contains(&options.segment_bytes) {
-            return Err(Error::Misuse(format!("segments of {} bytes", options.segment_bytes)));
+        let inspection = Inspection::read(options)?;
+        if inspection.lost_end().is_some() {
+            return Err(Error::LostEnd {
+                dir: inspection.options.dir,
+            });
         }
-        make_dir(&options.dir).map_err(|e| Error::io(format!("make folder {}", options.dir.display()), e))?;
-        let lock = DirLock::take(&options.dir)?;
-        let recovered = recover::recover(&options)?;
+        Wal::resume(inspection)
+    }
+
+    /// Opens an inspected log. If that has lost its end, it continues after the remaining entries, with the last vote.
+    pub fn resume(inspection: Inspection) -> Result<Wal, Error> {
+        let Resumed {
+            options,
+            lock,
+            log,
+            active,
+            spares,
+            end_mark,
+        } = resume(inspection)?;
+        let lost_vote = end_mark.mark.vote.filter(|vote| log.state().vote != Some(*vote));
         let inner = Inner {
-            log: recovered.log,
+            log,
+            durable_position: active.position(),
+            damaged_segments: BTreeMap::new(),
             queue: VecDeque::new(),
             queue_bytes: 0,
             last_job: 0,
@@ -258,7 +285,7 @@ impl Wal {
             dir_lock: Mutex::new(Some(lock)),
         });
         let disk = options.disk.clone();
-        let writer = Writer::new(shared.clone(), options, recovered.active, recovered.spares);
+        let writer = Writer::new(shared.clone(), options.clone(), active, spares, end_mark);
         let writer = disk.drive(InlineWriter(writer)).map(|w| Arc::new(Mutex::new(w)));
         let thread = match &writer {
             Some(writer) => Some(start_thread(shared.clone(), writer.clone())?),
@@ -268,12 +295,17 @@ impl Wal {
             shared: shared.clone(),
             thread: Mutex::new(thread),
         });
-        Ok(Wal {
+        let wal = Wal {
             shared,
             writer,
             guard,
-            disk,
-        })
+            options: Arc::new(options),
+        };
+        if let Some(vote) = lost_vote {
+            // The end mark keeps the vote until this is durable, and a failure reaches every later caller.
+            wal.save_vote(vote, Box::new(drop))?;
+        }
+        Ok(wal)
     }
 
     /// Makes a change in memory and queues it. On `Err` nothing changed and the callback is dropped.
@@ -303,7 +335,7 @@ impl Wal {
         inner.last_job = id;
         inner.queue_bytes += bytes;
         inner.queue.push_back(Job { id, op, bytes, done });
-        self.disk.queued();
+        self.options.disk.queued();
         Ok(())
     }
 
@@ -392,7 +424,7 @@ impl Wal {
             }
         }
         match &self.writer {
-            None => self.disk.queued(),
+            None => self.options.disk.queued(),
             Some(writer) => match writer.try_lock() {
                 Some(mut writer) => writer.note_committed(),
                 // Whoever writes now may have looked already.
@@ -473,7 +505,7 @@ impl Wal {
     /// Writes what is queued, and ends. Blocks until done; later changes answer [`Error::Closed`].
     pub fn close(&self) {
         self.shared.inner.lock().closing = true;
-        self.disk.closing();
+        self.options.disk.closing();
         self.guard.close();
     }
 
@@ -484,7 +516,26 @@ impl Wal {
 
     /// Calls back when everything that was queued before is durable.
     pub fn barrier(&self, done: Callback) -> Result<(), Error> {
-        self.submit(0, done, |_, _| Ok(Op::Nothing))?;
+        self.enqueue(Op::Nothing, done)
+    }
+
+    /// Records the voters of the group for [`crate::LostEnd::voters`].
+    pub fn save_voters(&self, voters: Vec<u64>, done: Callback) -> Result<(), Error> {
+        self.enqueue(Op::Voters(voters), done)
+    }
+
+    /// Records that the log counts as whole again, once everything that was queued before is durable.
+    pub fn end_recovery(&self, done: Callback) -> Result<(), Error> {
+        self.enqueue(Op::EndRecovery, done)
+    }
+
+    /// Continues in a new segment if a scrub has found the present one damaged, so that a purge can remove it.
+    pub fn leave_damaged_segment(&self, done: Callback) -> Result<(), Error> {
+        self.enqueue(Op::LeaveDamagedSegment, done)
+    }
+
+    fn enqueue(&self, operation: Op, done: Callback) -> Result<(), Error> {
+        self.submit(0, done, |_, _| Ok(operation))?;
         self.wake();
         Ok(())
     }

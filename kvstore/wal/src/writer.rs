@@ -1,6 +1,7 @@
 //! What owns the files: it takes what is queued, writes it, and calls back.
 use crate::{
     BATCH_BYTES_MAX, EntryId, Error, Options, PREWRITE_BYTES, SPARE_SEGMENTS_MAX, Vote,
+    end_mark::EndMarkWriter,
     frame::{self, COMMITTED, FRAME_HEADER_BYTES, FrameMeta, Kind},
     inline::Step,
     log::{SegmentInfo, Slot},
@@ -19,6 +20,7 @@ pub(crate) struct Writer {
     options: Options,
     active: Active,
     spares: VecDeque<PathBuf>,
+    end_mark: EndMarkWriter,
     /// Frames that go to `active.at`.
     buffer: Vec<u8>,
     placements: Vec<Placement>,
@@ -42,13 +44,20 @@ struct Placement {
 }
 
 impl Writer {
-    pub(crate) fn new(shared: Arc<Shared>, options: Options, active: Active, spares: VecDeque<PathBuf>) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        options: Options,
+        active: Active,
+        spares: VecDeque<PathBuf>,
+        end_mark: EndMarkWriter,
+    ) -> Self {
         let state = shared.lock().log.state();
         Writer {
             shared,
             options,
             active,
             spares,
+            end_mark,
             buffer: Vec::new(),
             placements: Vec::new(),
             vote: state.vote,
@@ -89,7 +98,9 @@ impl Writer {
             self.shared.poison(&e, jobs);
             return false;
         }
-        let purged = jobs.iter().any(|j| matches!(j.op, Op::Purge(_)));
+        let purged = jobs
+            .iter()
+            .any(|j| matches!(j.op, Op::Purge(_) | Op::LeaveDamagedSegment));
         for job in jobs {
             (job.done)(Ok(()));
         }
@@ -111,7 +122,10 @@ impl Writer {
         if self.wrote_anything || !self.buffer.is_empty() {
             self.put(Kind::Mark, 0, 0, 0, &[])?;
         }
-        self.flush()
+        self.flush()?;
+        // The closing batch holds no data, so the mark stays before it.
+        self.end_mark.needs_sync = true;
+        self.end_mark.write(self.end_mark.mark.position)
     }
 
     fn write(&mut self, jobs: &[Job]) -> Result<(), Error> {
@@ -123,9 +137,15 @@ impl Writer {
             self.encode(job)?;
         }
         self.flush()?;
+        let position = self.active.position();
+        // The mark would expose that seeded bug as a lost end, and the consistency tests must find it by themselves.
+        if (position != self.end_mark.mark.position || self.end_mark.needs_sync) && !seeded!(AckBeforeFsync) {
+            self.end_mark.write(position)?;
+        }
         let Some(last) = jobs.last() else { return Ok(()) };
         self.written = last.id;
         let mut shared = self.shared.lock();
+        shared.durable_position = position;
         for p in self.placements.drain(..) {
             let slot = Slot {
                 segment: p.segment as u32,
@@ -191,6 +211,7 @@ impl Writer {
             Op::Entries(entries) => {
                 for e in entries {
                     let offset = self.put(Kind::Entry, e.tag, e.id.term, e.id.index, &e.payload)?;
+                    self.end_mark.mark.last = Some(e.id);
                     self.placements.push(Placement {
                         job: job.id,
                         index: e.id.index,
@@ -202,15 +223,37 @@ impl Writer {
             Op::Vote(v) => {
                 self.put(Kind::Vote, u8::from(v.committed), v.term, v.node, &[])?;
                 self.vote = Some(*v);
+                self.end_mark.set_vote(*v);
             }
             Op::Truncate(keep) => {
                 let id = keep.unwrap_or_default();
                 self.put(Kind::Truncate, u8::from(keep.is_none()), id.term, id.index, &[])?;
                 self.noted = self.noted.filter(|noted| keep.is_some_and(|k| noted.index <= k.index));
+                let last = &mut self.end_mark.mark.last;
+                if last.is_some_and(|last| last.index > id.index) {
+                    *last = keep.or(self.purged);
+                }
             }
             Op::Purge(upto) => {
                 self.put(Kind::Purge, 0, upto.term, upto.index, &[])?;
                 self.purged = Some(*upto);
+                let last = &mut self.end_mark.mark.last;
+                if last.is_none_or(|last| last.index <= upto.index) {
+                    *last = Some(*upto);
+                }
+            }
+            Op::Voters(voters) => {
+                self.end_mark.needs_sync |= self.end_mark.mark.voters != *voters;
+                self.end_mark.mark.voters.clone_from(voters);
+            }
+            Op::EndRecovery => {
+                self.end_mark.needs_sync = true;
+                self.end_mark.mark.lost = None;
+            }
+            Op::LeaveDamagedSegment => {
+                if self.shared.lock().damaged_segments.contains_key(&self.active.id) {
+                    self.rotate(0)?;
+                }
             }
             Op::Nothing => {}
         }
@@ -335,7 +378,10 @@ impl Writer {
                 .file
                 .metadata()
                 .is_ok_and(|m| m.len() == self.options.segment_bytes);
-            let result = if idle && fits && self.spares.len() < SPARE_SEGMENTS_MAX {
+            let is_damaged = self.shared.lock().damaged_segments.contains_key(&id);
+            let result = if is_damaged {
+                segment::set_aside(&info.file.path)
+            } else if idle && fits && self.spares.len() < SPARE_SEGMENTS_MAX {
                 segment::retire(&self.options.dir, id).map(|path| self.spares.push_back(path))
             } else {
                 segment::remove(&info.file.path)
@@ -350,6 +396,7 @@ impl Writer {
                 shared.log.segments.extend(unused);
                 return;
             }
+            self.shared.lock().damaged_segments.remove(&id);
         }
     }
 }

@@ -13,6 +13,7 @@ use std::collections::HashMap;
 /// A node is nearly full with this share of the pods that it takes. None is looked at with fewer than `PODS_MIN`.
 const PODS_PERCENT: usize = 95;
 const PODS_MIN: usize = 100;
+const SEE_STATUS: &str = "Run `keelson status` on the node for the cause and the remedy";
 
 impl Survey<'_> {
     pub(super) async fn nodes(&mut self) -> Result<()> {
@@ -138,6 +139,24 @@ impl Survey<'_> {
                     "has no pod network",
                     "Run `keelson status` on the node",
                 ),
+                "DatastoreDamaged" => {
+                    let what = "has a damaged file in its datastore";
+                    self.add(
+                        subject
+                            .critical("DatastoreDamaged", what, SEE_STATUS)
+                            .at(Layer::ControlPlane),
+                    );
+                    continue;
+                }
+                "DatastoreSnapshotFailed" => {
+                    let what = "has failed to save its last snapshot of the datastore";
+                    self.add(
+                        subject
+                            .warning("DatastoreSnapshotFailed", what, SEE_STATUS)
+                            .at(Layer::ControlPlane),
+                    );
+                    continue;
+                }
                 other => {
                     let what = format!("reports {other:.100}: {}", quote(&bad["message"]));
                     self.add(

@@ -5,6 +5,7 @@
 
 mod bucket;
 mod encryption;
+mod log_loss;
 mod manifest;
 mod passphrase;
 mod restore;
@@ -13,13 +14,14 @@ pub mod schedule;
 mod snapshot;
 mod source;
 
+pub use log_loss::accept_log_loss;
 pub use manifest::input_file;
 pub use restore::{create_store, restore};
 pub use schedule::last_failure;
 
 use crate::host::api;
-use crate::state::State;
 use crate::state::layout::Layout;
+use crate::state::{State, snapshots};
 use keelson_stdx::failure::{Context, Failure, Result};
 use manifest::Manifest;
 use source::{Source, remote_settings};
@@ -56,7 +58,7 @@ pub async fn list(layout: &Layout) -> Result<Vec<(String, u64)>> {
 pub fn check(layout: &Layout, file: &Path, passphrase_file: Option<&Path>) -> Result<(Manifest, u64)> {
     let source = Source::open(layout, file, passphrase_file, None)?;
     let (manifest, mut snapshot) = source.decrypt()?;
-    Ok((manifest, snapshot::verify(&mut snapshot)?))
+    Ok((manifest, snapshots::verify(&mut snapshot)?))
 }
 
 fn master(layout: &Layout) -> Result<State> {
@@ -71,7 +73,7 @@ fn master(layout: &Layout) -> Result<State> {
 /// Writes a backup that contains `snapshot`, and returns the snapshot's size.
 fn write(layout: &Layout, state: &State, mut snapshot: &File, passphrase: &[u8], output: &mut File) -> Result<u64> {
     snapshot.rewind().context(|| "read the snapshot")?;
-    let size = snapshot::verify(&mut snapshot)?;
+    let size = snapshots::verify(&mut snapshot)?;
     let manifest = Manifest::collect(layout, state.clone())?;
     let written = snapshot
         .rewind()

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 /// The least amount by which a restore raises the revision. Clients may have seen later revisions than the snapshot's.
 /// They must list again, and never see a revision twice.
-const REVISION_BUMP_MIN: u64 = 1_000_000_000;
+pub(super) const REVISION_BUMP_MIN: u64 = 1_000_000_000;
 
 /// Restores a backup or a snapshot, and keeps what it replaces.
 ///
@@ -183,7 +183,7 @@ fn check_is_alone(layout: &Layout, state: &State) -> Result<()> {
 }
 
 fn from_snapshot(layout: &Layout, file: &Path, state: &State) -> Result<()> {
-    super::snapshot::verify(&mut super::open(file)?)?;
+    crate::state::snapshots::verify(&mut super::open(file)?)?;
     check_is_alone(layout, state)?;
     down::stop_process(layout)?;
     replace_store(layout, state, &mut super::open(file)?)

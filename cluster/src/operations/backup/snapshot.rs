@@ -1,4 +1,4 @@
-//! Takes and verifies snapshots of the running datastore, in the format of `etcdctl snapshot save`.
+//! Takes snapshots of the running datastore, in the format of `etcdctl snapshot save`.
 
 use crate::host::control::EtcdAccess;
 use keelson_grpc::Dialer;
@@ -7,10 +7,8 @@ use keelson_net::tls::{self, IdentitySource};
 use keelson_proto::etcdserverpb::kv_client::KvClient;
 use keelson_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keelson_proto::etcdserverpb::{RangeRequest, SnapshotRequest};
-use keelson_stdx::failure::{Context, Failure, Result};
-use ring::digest::{self, SHA256, SHA256_OUTPUT_LEN};
+use keelson_stdx::failure::{Context, Result};
 use std::fs::File;
-use std::io::{self, Read};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tonic::transport::Endpoint;
@@ -49,22 +47,4 @@ pub async fn save(access: &EtcdAccess, file: &File) -> Result<bool> {
     }
     file.flush().await.context(writing)?;
     file.sync_all().await.context(writing).map(|()| current)
-}
-
-/// Checks the SHA-256 at the end of a snapshot, and returns the snapshot's size.
-pub fn verify(input: &mut dyn Read) -> Result<u64> {
-    let mut hash = digest::Context::new(&SHA256);
-    let mut tail = Vec::new();
-    let mut size = 0;
-    while let count @ 1.. = io::copy(&mut input.take(1 << 20), &mut tail).context(|| "read the snapshot")? {
-        size += count;
-        let held = tail.split_off(tail.len().saturating_sub(SHA256_OUTPUT_LEN));
-        hash.update(&std::mem::replace(&mut tail, held));
-    }
-    if hash.finish().as_ref() != tail {
-        return Err(Failure::new(
-            "the snapshot's checksum is wrong: it is truncated, damaged, or no snapshot",
-        ));
-    }
-    Ok(size)
 }

@@ -7,16 +7,13 @@ use keelson_kvstore::membership::{self, ids_of};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::{Path, PathBuf};
 
-/// The size at which the datastore creates each file of its log. A shorter one has lost its end, which the log itself
-/// would take for a crash before an acknowledgement.
-const SEGMENT_BYTES: u64 = 64 << 20;
 const IDENTITY: &str = "identity.json";
 
-/// Adds the remedy to what is wrong with the datastore.
+/// Adds the remedy to what is wrong with the datastore. It verifies a snapshot before it names that.
 pub fn damaged(layout: &Layout, what: impl std::fmt::Display) -> Failure {
     let remedy = if crate::state::control_plane::has_record_of_others(layout) {
         "run the line of another master's `keelson token create --master` here, which refills it".to_owned()
-    } else if let Some(snapshot) = crate::state::snapshots::newest_snapshot(layout) {
+    } else if let Some(snapshot) = crate::state::snapshots::newest_intact_snapshot(layout) {
         format!("run `keelson up --restore {}`", snapshot.display())
     } else {
         "run `keelson up --restore FILE` with a backup or a snapshot".to_owned()
@@ -53,13 +50,17 @@ pub fn check(layout: &Layout) -> Result<()> {
             "the datastore must replace {file}: run `umount {file}`"
         )));
     }
-    let is_short =
-        |file: &PathBuf| name(file).ends_with(".wal") && file.metadata().is_ok_and(|m| m.len() < SEGMENT_BYTES);
-    if let Some(file) = entries(&log).into_iter().find(is_short) {
-        return Err(damaged(layout, format!("{} is truncated", file.display())));
-    }
-    let report = archive::check(&store).map_err(|error| damaged(layout, error))?;
-    if report.segments == 0 && !report.installing && survey::has_run(layout) {
+    let report = archive::check(&store).map_err(|error| match archive::lost_entries(&store, None) {
+        Ok(Some(lost)) if lost.last_kept > 0 && !crate::state::control_plane::has_record(layout) => {
+            Failure::new(format!(
+                "{}, or continue without these writes with `keelson up --accept-log-loss`",
+                damaged(layout, lost)
+            ))
+        }
+        Ok(Some(lost)) => damaged(layout, lost),
+        _ => damaged(layout, error),
+    })?;
+    if report.segments == 0 && !report.installing && !report.recovering && survey::has_run(layout) {
         return Err(damaged(layout, format!("{} has no .wal file", log.display())));
     }
     Ok(())
@@ -96,7 +97,9 @@ pub fn rename(from: &Path, to: &Path) -> Result<()> {
 /// A datastore's files, its identity first. A folder without that is never started.
 fn parts(folder: &Path) -> Vec<PathBuf> {
     let mut parts = entries(folder);
-    parts.retain(|path| [IDENTITY, "log", "state"].contains(&name(path)) || name(path).starts_with("state."));
+    parts.retain(|path| {
+        [IDENTITY, "log", archive::END_MARK_FILE, "state"].contains(&name(path)) || name(path).starts_with("state.")
+    });
     parts
 }
 
@@ -142,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_replacement_goes_on_after_a_crash_at_any_move() {
-        let old = ["identity.json", "log", "state", "state.2"].map(|part| ("store", "aside", part));
+        let old = ["identity.json", "log", "log-end", "state", "state.2"].map(|part| ("store", "aside", part));
         let new = ["state", "log", "identity.json"].map(|part| ("new", "store", part));
         let moves = [&old[..], &new[..]].concat();
         for done in 0..=moves.len() {

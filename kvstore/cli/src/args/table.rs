@@ -214,6 +214,7 @@ pub static FLAGS: &[Flag] = &[
     flag(Features, "max-learners", Int(|s| &mut s.max_learners), "1", "Maximum number of learners in the cluster."),
     flag(Features, "downgrade-check-time", Kind::Span(|s| &mut s.downgrade_check_time), "5s", "Time between checks of a downgrade in progress.").without_effect("the leader looks every four seconds, downgrade or not"),
 
+    flag(Unsafe, "accept-log-loss", Bool(|s| &mut s.accept_log_loss), "false", "If the log has lost its end, continue without the lost writes. Use it for one start, and only if no other member has them. etcd does not have this flag."),
     flag(Unsafe, "force-new-cluster", Bool(|s| &mut s.force_new_cluster), "false", "Keep the data, and remove all other members from the cluster."),
     flag(Unsafe, "unsafe-no-fsync", Bool(|s| &mut s.unsafe_no_fsync), "false", "Never call fsync. A crash of the machine then loses data."),
 

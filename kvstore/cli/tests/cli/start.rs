@@ -264,3 +264,32 @@ fn waiting_for_a_cluster_is_ended_by_a_signal() {
     waits.kill(Signal::TERM);
     assert_eq!(waits.end().signal(), Some(15));
 }
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
+fn a_cut_log_is_refused_until_the_loss_is_accepted() {
+    let restart = |mut member: Member, args: &[&str]| {
+        let directory = std::mem::replace(&mut member.dir, tempfile::tempdir().unwrap());
+        drop(member);
+        std::fs::remove_file(directory.path().join("log")).unwrap();
+        Member::start_in(directory, "http", args)
+    };
+    let mut member = Member::plain(&[]);
+    member.ctl(&["put", "kept", "1"]);
+    member.ctl(&["put", "lost", "2"]);
+    member.kill(Signal::KILL);
+    member.end();
+    let segment = member.dir.path().join("data/log/0000000000000001.wal");
+    let bytes = std::fs::read(&segment).unwrap();
+    let cut = bytes.windows(4).position(|window| window == b"lost").unwrap();
+    std::fs::write(segment, &bytes[..cut]).unwrap();
+
+    let mut member = restart(member, &[]);
+    assert_eq!(member.end().code(), Some(1));
+    for expected in ["has lost its end: entries", "--accept-log-loss"] {
+        assert!(member.log().contains(expected), "{}", member.log());
+    }
+    let member = restart(member, &["--accept-log-loss"]).ready();
+    let member = restart(member, &[]).ready();
+    assert_eq!(member.ctl(&["get", "", "--prefix"]), "kept\n1\n");
+}

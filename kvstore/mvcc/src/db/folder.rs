@@ -12,6 +12,7 @@ use crate::state_machine::StorageError;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -136,9 +137,38 @@ impl Folder {
 
     /// Opens what a start would open, and changes nothing.
     pub fn open_to_read(&self) -> Result<Rocks, StorageError> {
+        Rocks::open_to_read(&self.newest()?, &self.path)
+    }
+
+    fn newest(&self) -> Result<PathBuf, StorageError> {
         let newest = siblings(&self.path)?.installed.pop();
-        let path = newest.map_or_else(|| self.path.clone(), |(_, path)| path);
-        Rocks::open_to_read(&path, &self.path)
+        Ok(newest.map_or_else(|| self.path.clone(), |(_, path)| path))
+    }
+
+    /// Returns whether the state that a start would open has any table. Only tables hold data.
+    pub fn has_tables(&self) -> Result<bool, StorageError> {
+        let path = self.newest()?;
+        match fs::read_dir(&path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+            Ok(entries) => Ok(entries
+                .iter()
+                .any(|entry| entry.path().extension().is_some_and(|end| end == "sst"))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(failed("list", &path, &error)),
+        }
+    }
+
+    /// Removes RocksDB's files from a state that holds no data, since they may be incomplete or damaged.
+    pub fn clear_if_without_tables(&self) -> Result<(), StorageError> {
+        let path = self.newest()?;
+        let is_empty = fs::read_dir(&path).map_or(true, |mut entries| entries.next().is_none());
+        if is_empty || self.has_tables()? {
+            return Ok(());
+        }
+        Rocks::destroy(&path)?;
+        // RocksDB removes the directory too, and would create it again for everybody to read.
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
+        created.map_err(|error| failed("create", &path, &error))?;
+        sync_parent(&path)
     }
 
     /// Gives the newest state the plain name. Each step may be the last one before the next crash.

@@ -8,13 +8,16 @@
 //! one, which [`Staged::commit`] puts in its place: after a crash the place holds the one or the other, never a mixture.
 
 mod cache;
+mod damage;
 mod folder;
 mod listed;
 mod memory;
 mod rocks;
 mod rocks_read;
 mod rows;
+mod scrub;
 
+pub use folder::Folder;
 pub use memory::MemoryDisk;
 pub use rows::{KeyMeta, split_version_key};
 
@@ -23,8 +26,8 @@ use crate::read::missing;
 use crate::revision::{Rev, Version};
 use crate::state_machine::StorageError;
 use bytes::Bytes;
-use folder::Folder;
 use rows::version_key;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -201,6 +204,30 @@ impl Db {
         match self {
             Db::Rocks(db) => db.reclaim(),
             Db::Memory(db) => db.flush(),
+        }
+    }
+
+    /// Reads every table from the disk.
+    pub fn scrub(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> Result<(), StorageError> {
+        match self {
+            Db::Rocks(db) => db.scrub(scrub::Source::Disk, pace),
+            Db::Memory(_) => Ok(()),
+        }
+    }
+
+    /// Describes the first damage that was found in the files.
+    pub fn damage(&self) -> Option<String> {
+        match self {
+            Db::Rocks(db) => db.damage.get(),
+            Db::Memory(_) => None,
+        }
+    }
+
+    /// Records that a record is missing which the index names, and returns the error for it.
+    pub fn missing(&self, version: Version) -> StorageError {
+        match self {
+            Db::Rocks(db) => db.damage.record(missing(version)),
+            Db::Memory(_) => missing(version),
         }
     }
 

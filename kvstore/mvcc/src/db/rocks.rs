@@ -1,6 +1,8 @@
 //! RocksDB as this crate uses it: three column families, no write-ahead log, all of them flushed together.
 
 use super::cache::Records;
+use super::damage::DamageRecord;
+use super::scrub::Source;
 use super::{Cf, folder, split_version_key};
 use crate::revision::Version;
 use crate::state_machine::StorageError;
@@ -10,6 +12,7 @@ use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Env,
     FlushOptions, LogLevel, Options, ReadOptions, ReadTier, WriteBatch,
 };
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
@@ -50,10 +53,9 @@ const FROZEN_CACHE_BYTES: usize = 1 << 20;
 /// Numbers the frozen copies of this process, whichever store they are of.
 static FROZEN: AtomicU64 = AtomicU64::new(0);
 
-impl From<rocksdb::Error> for StorageError {
-    fn from(e: rocksdb::Error) -> Self {
-        StorageError(e.into_string())
-    }
+/// Converts an error that occurred without an open database, which could record it.
+fn open_failed(error: rocksdb::Error) -> StorageError {
+    StorageError(error.into_string())
 }
 
 /// Removes a folder when it is dropped, if it was told to. A failure leaves what the next start removes.
@@ -77,6 +79,7 @@ pub struct Rocks {
     /// The store's plain name, which everything beside it is named after.
     base: PathBuf,
     pub(super) records: Records,
+    pub(super) damage: DamageRecord,
     data_write_buffer_bytes: AtomicUsize,
     /// Bytes written since flushes were last seen to keep up.
     unchecked_bytes: AtomicUsize,
@@ -95,7 +98,7 @@ fn data_write_buffer_bytes(stored: u64) -> usize {
         .clamp(WRITE_BUFFER_BYTES, DATA_WRITE_BUFFER_BYTES_MAX)
 }
 
-fn options() -> Options {
+pub(super) fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -162,9 +165,15 @@ fn descriptors(cache_bytes: usize) -> impl Iterator<Item = ColumnFamilyDescripto
     })
 }
 
+/// Opens a database without creating or changing a file.
+pub(super) fn open_read_only(mut options: Options, path: &Path) -> Result<DB, rocksdb::Error> {
+    options.create_if_missing(false);
+    DB::open_cf_descriptors_read_only(&options, path, descriptors(FROZEN_CACHE_BYTES), false)
+}
+
 impl Rocks {
     pub fn open(path: &Path, base: &Path, cache_bytes: usize) -> Result<Rocks, StorageError> {
-        let db = DB::open_cf_descriptors(&options(), path, descriptors(cache_bytes))?;
+        let db = DB::open_cf_descriptors(&options(), path, descriptors(cache_bytes)).map_err(open_failed)?;
         let rocks = Rocks {
             records: Records::new(cache_bytes / 2),
             ..Rocks::over(db, path, base, false)
@@ -175,8 +184,13 @@ impl Rocks {
 
     /// Without a change to any file.
     pub fn open_to_read(path: &Path, base: &Path) -> Result<Rocks, StorageError> {
-        let db = DB::open_cf_descriptors_read_only(&options(), path, descriptors(FROZEN_CACHE_BYTES), false)?;
+        let db = open_read_only(options(), path).map_err(open_failed)?;
         Ok(Rocks::over(db, path, base, false))
+    }
+
+    /// Deletes a database. It fails while another process has that open.
+    pub fn destroy(path: &Path) -> Result<(), StorageError> {
+        DB::destroy(&options(), path).map_err(open_failed)
     }
 
     fn over(db: DB, path: &Path, base: &Path, remove: bool) -> Rocks {
@@ -188,6 +202,7 @@ impl Rocks {
             },
             base: base.to_owned(),
             records: Records::new(0),
+            damage: DamageRecord::default(),
             data_write_buffer_bytes: AtomicUsize::new(WRITE_BUFFER_BYTES),
             unchecked_bytes: AtomicUsize::new(LOOK_EVERY_BYTES),
         }
@@ -206,10 +221,14 @@ impl Rocks {
             path: path.clone(),
             armed: AtomicBool::new(true),
         };
-        Checkpoint::new(&self.db)?.create_checkpoint(&path)?;
-        let db = DB::open_cf_descriptors_read_only(&options(), &path, descriptors(FROZEN_CACHE_BYTES), false)?;
+        self.damage
+            .check(Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(&path)))?;
+        let db = self.damage.check(open_read_only(options(), &path))?;
         unfinished.armed.store(false, Ordering::Release);
-        Ok(Rocks::over(db, &path, &self.base, true))
+        Ok(Rocks {
+            damage: self.damage.clone(),
+            ..Rocks::over(db, &path, &self.base, true)
+        })
     }
 
     pub(super) fn db(&self) -> &DB {
@@ -223,14 +242,17 @@ impl Rocks {
     }
 
     pub fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        let found = self.db.get_pinned_cf(self.cf(cf)?, key)?;
+        let found = self.damage.check(self.db.get_pinned_cf(self.cf(cf)?, key))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     pub fn get_persisted(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         let mut options = ReadOptions::default();
         options.set_read_tier(ReadTier::Persisted);
-        Ok(self.db.get_cf_opt(self.cf(cf)?, key, &options)?.map(Bytes::from))
+        Ok(self
+            .damage
+            .check(self.db.get_cf_opt(self.cf(cf)?, key, &options))?
+            .map(Bytes::from))
     }
 
     pub fn data_many(&self, versions: &[Version]) -> Result<Vec<Option<Bytes>>, StorageError> {
@@ -239,7 +261,7 @@ impl Rocks {
         self.db
             .batched_multi_get_cf(self.cf(Cf::Data)?, keys.iter(), sorted)
             .into_iter()
-            .map(|found| Ok(found?.map(|value| Bytes::copy_from_slice(&value))))
+            .map(|found| Ok(self.damage.check(found)?.map(|value| Bytes::copy_from_slice(&value))))
             .collect()
     }
 
@@ -259,14 +281,14 @@ impl Rocks {
             }
             rows.next();
         }
-        rows.status().map_err(Into::into)
+        self.damage.check(rows.status())
     }
 
     /// Where files of `key` begin. What is in no file yet is little.
     pub fn key_parts(&self, shares: usize) -> Result<Vec<Bytes>, StorageError> {
         let mut files: Vec<_> = self
-            .db
-            .live_files()?
+            .damage
+            .check(self.db.live_files())?
             .into_iter()
             .filter(|f| f.column_family_name == Cf::Key.name())
             .collect();
@@ -297,7 +319,7 @@ impl Rocks {
 
     pub fn write(&self, batch: RocksBatch<'_>) -> Result<(), StorageError> {
         self.unchecked_bytes.fetch_add(batch.bytes(), Ordering::Relaxed);
-        Ok(self.db.write_without_wal(batch.rows)?)
+        self.damage.check(self.db.write_without_wal(batch.rows))
     }
 
     /// RocksDB delays the very write that crosses a limit, so this turns true somewhat before.
@@ -326,26 +348,34 @@ impl Rocks {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         let cfs = [self.cf(Cf::Data)?, self.cf(Cf::Key)?, self.cf(Cf::Meta)?];
-        self.db.flush_cfs_opt(&cfs, &options)?;
+        self.damage.check(self.db.flush_cfs_opt(&cfs, &options))?;
         self.fit_memtable()
     }
 
     /// Gives `data` a memtable that fits its size.
     fn fit_memtable(&self) -> Result<(), StorageError> {
         let data = self.cf(Cf::Data)?;
-        let stored = self.db.property_int_value_cf(data, "rocksdb.total-sst-files-size")?;
+        let stored = self
+            .damage
+            .check(self.db.property_int_value_cf(data, "rocksdb.total-sst-files-size"))?;
         let wanted = data_write_buffer_bytes(stored.unwrap_or(0));
         let before = self.data_write_buffer_bytes.load(Ordering::Relaxed);
         // It writes down every change of its options.
         if wanted.abs_diff(before) * 4 > before {
             let value = wanted.to_string();
-            self.db.set_options_cf(data, &[("write_buffer_size", value.as_str())])?;
+            self.damage
+                .check(self.db.set_options_cf(data, &[("write_buffer_size", value.as_str())]))?;
             self.data_write_buffer_bytes.store(wanted, Ordering::Relaxed);
         }
         Ok(())
     }
 
     pub fn reclaim(&self) -> Result<(), StorageError> {
+        if let Some(damage) = self.damage.get() {
+            return Err(StorageError(damage));
+        }
+        // A compaction that meets damage returns no error, and makes every later write fail.
+        self.scrub(Source::PageCache, &mut |_| ControlFlow::Continue(()))?;
         self.flush()?;
         for cf in Cf::ALL {
             self.db.compact_range_cf(self.cf(cf)?, None::<&[u8]>, None::<&[u8]>);
@@ -357,7 +387,10 @@ impl Rocks {
         let mut bytes = 0;
         for cf in Cf::ALL {
             for property in properties {
-                bytes += self.db.property_int_value_cf(self.cf(cf)?, *property)?.unwrap_or(0);
+                bytes += self
+                    .damage
+                    .check(self.db.property_int_value_cf(self.cf(cf)?, *property))?
+                    .unwrap_or(0);
             }
         }
         Ok(bytes)

@@ -95,8 +95,8 @@ fn walk(db: &Rocks, ordered: &[(usize, &Recorded)], places: &mut Places<'_>) -> 
         match rows.item() {
             Some((found, record)) if found == key => places.set(*at, wanted, record)?,
             _ => {
-                rows.status()?;
-                return Err(missing(wanted.version));
+                db.damage.check(rows.status())?;
+                return Err(db.damage.record(missing(wanted.version)));
             }
         }
     }
@@ -125,7 +125,10 @@ fn look_up(db: &Rocks, ordered: &[(usize, &Recorded)], places: &mut Places<'_>) 
         .db()
         .batched_multi_get_cf_opt(db.cf(Cf::Data)?, keys.iter(), true, &options);
     for ((at, wanted), record) in ordered.iter().zip(found) {
-        let record = record?.ok_or_else(|| missing(wanted.version))?;
+        let record = db
+            .damage
+            .check(record)?
+            .ok_or_else(|| db.damage.record(missing(wanted.version)))?;
         places.set(*at, wanted, &record)?;
     }
     Ok(())

@@ -10,8 +10,10 @@ mod restore;
 mod send;
 mod take_in;
 
+pub use crate::data_directory::END_MARK_FILE;
 pub use fill::Restored;
-pub use offline::{Verified, check, defragment, hash_of_folder, verify};
+pub use keelson_raft::LostEntries;
+pub use offline::{Verified, accept_log_loss, check, defragment, hash_of_folder, lost_entries, verify};
 pub use recover::recover;
 pub use restore::{Restore, restore};
 pub(crate) use send::{SnapshotStream, open, room};

@@ -1,10 +1,11 @@
 //! What can be done to a data folder that no member has open.
 
 use super::ArchiveError;
+use crate::data_directory::log_options;
 use crate::identity::Identity;
-use keelson_mvcc::{Hashed, ReadError, Store};
-use keelson_raft::LogReport;
-use std::path::{Path, PathBuf};
+use keelson_mvcc::{AppliedState, Hashed, InspectedStore, ReadError, Store};
+use keelson_raft::{InspectedLog, LogReport, LostEntries, runtime};
+use std::path::Path;
 use std::sync::Arc;
 
 const CACHE_BYTES: usize = 8 << 20;
@@ -37,7 +38,14 @@ fn state_of(data_dir: &Path) -> Result<keelson_mvcc::Options, ArchiveError> {
 }
 
 fn open(data_dir: &Path) -> Result<Arc<Store>, ArchiveError> {
-    Ok(Store::open(&state_of(data_dir)?)?)
+    let state = state_of(data_dir)?;
+    // Only the log shows that a manifest was cut. It is not at hand if the member uses `--wal-dir`.
+    if data_dir.join("log").exists() {
+        let (log, applied) = inspect(data_dir, None)?;
+        log.check_state(&applied)
+            .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    }
+    Ok(InspectedStore::read(&state)?.open()?)
 }
 
 /// The hash of the history of keys up to a revision; 0 is the last one.
@@ -54,33 +62,53 @@ pub fn defragment(data_dir: &Path) -> Result<(), ArchiveError> {
 }
 
 /// Fails if the state does not open, the log is damaged, or the two do not fit together. Unlike [`verify`] it reads little
-/// of the state. Unlike a start it changes nothing: RocksDB deletes the tables that a damaged manifest does not name.
+/// of the state. It changes nothing.
 pub fn check(data_dir: &Path) -> Result<LogReport, ArchiveError> {
-    let identity = identity_of(data_dir)?;
-    let mut applied = keelson_mvcc::AppliedState::default();
-    if has_database(data_dir) {
-        applied = keelson_mvcc::applied_state(&state_of(data_dir)?)
-            .map_err(|e| ArchiveError::Refused(format!("open {}: {e}", data_dir.join("state").display())))?;
-    }
-    let log_dir = data_dir.join("log");
-    if !log_dir.exists() && applied.index == 0 {
-        return Ok(LogReport::default());
-    }
-    let options = keelson_raft::Options::new(identity.member_id, identity.cluster_id, &log_dir);
-    keelson_raft::verify_log(&options, &applied).map_err(|e| {
-        let state = data_dir.join("state");
-        ArchiveError::Refused(format!("check {} against {}: {e}", log_dir.display(), state.display()))
+    let (log, applied) = inspect(data_dir, None)?;
+    log.check(&applied, false).map_err(|error| {
+        let [log, state] = ["log", "state"].map(|name| data_dir.join(name));
+        ArchiveError::Refused(format!("check {} against {}: {error}", log.display(), state.display()))
     })
 }
 
-/// A first start that was cut short leaves a state with neither tables nor `CURRENT`.
-fn has_database(data_dir: &Path) -> bool {
-    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let states = entries(data_dir).filter(|entry| is_state(&entry.file_name()));
-    let mut names = states
-        .flat_map(|state| entries(&state.path()))
-        .map(|file| file.file_name());
-    names.any(|name| name == "CURRENT" || name.to_string_lossy().ends_with(".sst"))
+/// Returns what [`accept_log_loss`] would give up, and fails if that would fail. It changes nothing.
+pub fn lost_entries(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<LostEntries>, ArchiveError> {
+    let (log, applied) = inspect(data_dir, wal_dir)?;
+    log.check_state(&applied)
+        .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    Ok(log.lost_entries(&applied))
+}
+
+/// Lets a member whose log has lost its end continue with what is left, and returns what is lost.
+///
+/// In a group, the member can then help to elect a leader that lacks acknowledged writes. So this is only for entries
+/// that no member has any more.
+pub async fn accept_log_loss(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<LostEntries>, ArchiveError> {
+    let data_dir = data_dir.to_owned();
+    let wal_dir = wal_dir.map(Path::to_owned);
+    let inspected = runtime::spawn_blocking(move || inspect(&data_dir, wal_dir.as_deref())).await;
+    let (log, applied) = inspected.map_err(|error| ArchiveError::Refused(error.to_string()))??;
+    let lost = log.lost_entries(&applied);
+    if let Some(lost) = &lost {
+        keelson_raft::accept_loss(log, applied)
+            .await
+            .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+        tracing::warn!("{lost}; the member continues without them");
+    }
+    Ok(lost)
+}
+
+/// Reads the log, and how far the state has applied it.
+fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(InspectedLog, AppliedState), ArchiveError> {
+    let options = log_options(&identity_of(data_dir)?, data_dir, wal_dir);
+    let log = InspectedLog::read(&options).map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    let state = keelson_mvcc::Options {
+        path: data_dir.join("state"),
+        cache_bytes: CACHE_BYTES,
+    };
+    let applied = keelson_mvcc::applied_state(&state)
+        .map_err(|error| ArchiveError::Refused(format!("open {}: {error}", state.path.display())))?;
+    Ok((log, applied))
 }
 
 fn identity_of(data_dir: &Path) -> Result<Identity, ArchiveError> {
@@ -109,11 +137,15 @@ pub struct Verified {
 /// from being read at all is an error.
 pub fn verify(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Verified, ArchiveError> {
     let identity = identity_of(data_dir)?;
-    let log_dir: PathBuf = wal_dir.map_or_else(|| data_dir.join("log"), Path::to_owned);
     let state = keelson_mvcc::verify(&state_of(data_dir)?)?;
     let mut problems = state.problems.clone();
-    let options = keelson_raft::Options::new(identity.member_id, identity.cluster_id, &log_dir);
-    let log = keelson_raft::verify_log(&options, &state.applied);
+    let log = InspectedLog::read(&log_options(&identity, data_dir, wal_dir)).and_then(|log| {
+        let report = log.check(&state.applied, false)?;
+        if let Some(lost) = log.lost_entries(&state.applied) {
+            problems.push(format!("log: {lost}; a start gets them from the other members"));
+        }
+        Ok(report)
+    });
     let log = match log {
         Ok(log) => log,
         Err(error) => {

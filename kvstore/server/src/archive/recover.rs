@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Fills the new folder `into` with everything that the stopped member of `survivor` has logged, committed or not.
-/// The revision is raised by `bump_revision` and counts as compacted.
+/// The revision is raised by `bump_revision` and counts as compacted. If the log has lost its end, that loss is accepted.
 ///
 /// The survivor's folder becomes that of a member alone and must not serve again. After a crash, `into` is complete if
 /// [`crate::membership::ids_of`] knows it; otherwise remove it and call this again.
@@ -43,6 +43,7 @@ pub fn recover(
         if into.exists() {
             return Err(refused(format!("{} exists", into.display())));
         }
+        super::accept_log_loss(&alone.data_dir, alone.wal_dir.as_deref()).await?;
         // It returns as the leader, with all of its log applied.
         let server = Server::start(alone).await.map_err(|e| refused(e.to_string()))?;
         let store = server.core.store.clone();

@@ -33,7 +33,10 @@ impl Check {
 
     async fn run(self, core: &Core) -> Result<(), String> {
         match self {
-            Check::DataCorruption => no_alarm(core, pb::AlarmType::Corrupt),
+            Check::DataCorruption => match core.public_damage_summary() {
+                Some(summary) => Err(summary.to_owned()),
+                None => no_alarm(core, pb::AlarmType::Corrupt),
+            },
             Check::SerializableRead => read(core, true).await,
             Check::LinearizableRead => read(core, false).await,
             Check::NonLearner if facts::is_learner(core) => Err("not supported for learner".to_owned()),

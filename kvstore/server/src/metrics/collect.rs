@@ -29,6 +29,7 @@ pub async fn render(core: Arc<Core>) -> Option<String> {
         let mut page = Page::with_helps(include_str!("helps.txt"));
         member(&core, &mut page);
         store(&core, &mut page);
+        damage(&core, &mut page);
         watches(&core, &mut page);
         counted(&core.metrics, &mut page);
         peers::write(&core, &mut page);
@@ -51,6 +52,19 @@ pub async fn render(core: Arc<Core>) -> Option<String> {
     }
     metrics.scraped.inc();
     Some(page.into_text())
+}
+
+fn damage(core: &Core, page: &mut Page) {
+    page.gauge("keelson_datastore_damaged", flag(core.damage().is_some()));
+    page.gauge("keelson_datastore_recovering", flag(core.is_recovering()));
+    page.gauge(
+        "keelson_datastore_last_scrub_timestamp_seconds",
+        signed(core.scrubs.last_finished.get()),
+    );
+    page.counter(
+        "keelson_datastore_scrubs_with_damage_total",
+        core.scrubs.found_damage.get(),
+    );
 }
 
 fn signed(count: i64) -> f64 {

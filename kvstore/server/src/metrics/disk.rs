@@ -1,7 +1,7 @@
 //! The log's disk with a stopwatch.
 
 use keelson_metrics::{Counter, Histogram, SECONDS};
-use keelson_raft::Disk;
+use keelson_raft::{Disk, OsDisk};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -39,6 +39,10 @@ impl Disk for TimedDisk {
         self.times.write_seconds.observe_seconds(begun.elapsed());
         self.times.written_bytes.add(bytes.len() as u64);
         outcome
+    }
+
+    fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
+        OsDisk.write_end_mark(file, bytes, sync && !self.no_sync)
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {

@@ -30,6 +30,9 @@ impl MeteredLog {
 
 #[async_trait]
 impl Log for MeteredLog {
+    fn node(&self) -> Option<&keelson_raft::Node<crate::slow::WatchedStore>> {
+        self.log.node()
+    }
     async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError> {
         let _pending = InFlight::enter(&self.counts().proposals_pending);
         let outcome = self.log.propose(command).await;

@@ -203,6 +203,17 @@ impl Cluster {
         self.try_restart(at).await.unwrap();
     }
 
+    /// Restarts several members at once, so that none waits for a leader alone.
+    pub async fn restart_together(&mut self, positions: &[usize]) {
+        let starts = positions
+            .iter()
+            .map(|at| self.open(&self.members[*at].place.name, Bootstrap::Alone));
+        let started = futures::future::join_all(starts).await;
+        for (at, member) in positions.iter().zip(started) {
+            self.members[*at] = member.unwrap();
+        }
+    }
+
     pub async fn try_restart(&mut self, at: usize) -> Result<(), keelson_kvstore::Error> {
         let name = self.members[at].place.name.clone();
         self.members[at] = self.open(&name, Bootstrap::Alone).await?;

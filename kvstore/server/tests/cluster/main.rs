@@ -11,6 +11,7 @@ mod fixture;
 mod leaders;
 mod leases;
 mod logged;
+mod lost_log_end;
 mod membership;
 mod snapshots;
 mod space;

@@ -58,7 +58,7 @@ async fn the_log_can_live_elsewhere() {
     server.shutdown().await;
     // Without it there is a state and no log: that is not a member to start.
     let error = ours::refusal(Options::new("a", data.path())).await;
-    assert!(error.contains("the log was lost"), "{error}");
+    assert!(error.contains("has lost its end"), "{error}");
 }
 
 #[tokio::test]

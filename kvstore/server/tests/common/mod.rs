@@ -2,6 +2,7 @@
 #![allow(dead_code)]
 
 pub mod etcd;
+pub mod files;
 pub mod free;
 pub mod ours;
 pub mod requests;

@@ -12,6 +12,8 @@ mod beside_etcd;
 mod certificates;
 #[path = "../common/mod.rs"]
 mod common;
+mod damage_reports;
+mod damaged_files;
 mod frames;
 mod gateway_beside_etcd;
 mod hashes;

@@ -1,0 +1,61 @@
+//! The files of a member's data directory, and their inspection before a start.
+//!
+//! A start first reads the log and the state, and decides whether to refuse. Only then does it open anything for
+//! writing, so a refusal leaves everything that a repair may need.
+
+use crate::identity::Identity;
+use crate::{Ended, Error, Options};
+use keelson_mvcc::{CACHE_BYTES_DEFAULT, InspectedStore, Store};
+use keelson_raft::InspectedLog;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The name of the file in the data directory that records where the log ends.
+pub const END_MARK_FILE: &str = "log-end";
+
+/// Returns Raft's default options with this member's files.
+pub fn log_options(identity: &Identity, data_dir: &Path, wal_dir: Option<&Path>) -> keelson_raft::Options {
+    let directory = wal_dir.map_or_else(|| data_dir.join("log"), Path::to_owned);
+    let mut options = keelson_raft::Options::new(identity.member_id, identity.cluster_id, directory);
+    options.end_mark = Some(data_dir.join(END_MARK_FILE));
+    options
+}
+
+/// Inspects the log and the state, and opens the state if the member may start. It blocks.
+pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(InspectedLog, Arc<Store>), Error> {
+    let log_failed = |error| Error::Start(format!("start the log: {error}"));
+    let state = keelson_mvcc::Options {
+        path: options.data_dir.join("state"),
+        cache_bytes: if options.cache_bytes == 0 {
+            CACHE_BYTES_DEFAULT
+        } else {
+            options.cache_bytes
+        },
+    };
+    // The log comes first, because its lock keeps other processes away from the state too.
+    let log = InspectedLog::read(raft).map_err(log_failed)?;
+    let store = InspectedStore::read(&state).map_err(|error| {
+        Error::Start(format!(
+            "open the store in {}: {error}. If its files are damaged, put them back, or restore this member from a \
+             snapshot, or remove it from its cluster and add it again",
+            state.path.display()
+        ))
+    })?;
+    if !options.force_new_cluster && store.was_removed(raft.node_id) {
+        return Err(Error::Removed(format!(
+            "{}: {:x} cannot come back. Empty {} and add it again as a new member",
+            Ended::Removed,
+            raft.node_id,
+            options.data_dir.display()
+        )));
+    }
+    log.check(&store.applied_state(), options.force_new_cluster)
+        .map_err(log_failed)?;
+
+    keelson_raft::make_dir(&state.path)
+        .map_err(|error| Error::Start(format!("create {}: {error}", state.path.display())))?;
+    let store = store
+        .open()
+        .map_err(|error| Error::Start(format!("open the store: {error}")))?;
+    Ok((log, store))
+}

@@ -1,0 +1,115 @@
+//! Lists, copies and damages the files of a data directory.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+/// The tests' files hold only zeros beyond this length. A log segment is much longer, and reading it all is slow.
+const CONTENT_BYTES_MAX: u64 = 256 << 10;
+
+/// Returns every file and directory below `root`, sorted, relative to it.
+pub fn list(root: &Path) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(root).unwrap().map(Result::unwrap) {
+        let name = PathBuf::from(entry.file_name());
+        if entry.path().is_dir() {
+            paths.extend(list(&entry.path()).iter().map(|below| name.join(below)));
+        }
+        paths.push(name);
+    }
+    paths.sort();
+    paths
+}
+
+/// Returns a file's content without the zeros at its end.
+pub fn content(path: &Path) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .unwrap()
+        .take(CONTENT_BYTES_MAX)
+        .read_to_end(&mut bytes)
+        .unwrap();
+    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
+    bytes
+}
+
+/// Copies a data directory. The copy of an idle member is what killing that member would leave.
+pub fn copy(from: &Path) -> tempfile::TempDir {
+    let to = tempfile::tempdir().unwrap();
+    for path in list(from) {
+        let source = from.join(&path);
+        if source.is_dir() {
+            fs::create_dir(to.path().join(path)).unwrap();
+        } else {
+            let file = File::create(to.path().join(path)).unwrap();
+            file.write_all_at(&content(&source), 0).unwrap();
+            file.set_len(source.metadata().unwrap().len()).unwrap();
+        }
+    }
+    to
+}
+
+/// Returns the largest file whose path contains `part`.
+pub fn largest(root: &Path, part: &str) -> PathBuf {
+    let matches = list(root)
+        .into_iter()
+        .filter(|path| path.to_string_lossy().contains(part));
+    matches
+        .map(|path| root.join(path))
+        .max_by_key(|path| path.metadata().unwrap().len())
+        .unwrap()
+}
+
+/// A way in which a disk damages a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    Delete,
+    Empty,
+    CutInHalf,
+    CutLastByte,
+    ZeroSecondHalf,
+    FlipFirstByte,
+    FlipMiddleByte,
+    FlipLastByte,
+    Overwrite,
+}
+
+impl Harm {
+    pub const ALL: [Harm; 9] = [
+        Harm::Delete,
+        Harm::Empty,
+        Harm::CutInHalf,
+        Harm::CutLastByte,
+        Harm::ZeroSecondHalf,
+        Harm::FlipFirstByte,
+        Harm::FlipMiddleByte,
+        Harm::FlipLastByte,
+        Harm::Overwrite,
+    ];
+
+    /// Damages the file in place. It returns false if this harm does not apply to a directory or an empty file.
+    pub fn apply(self, path: &Path) -> bool {
+        if path.is_dir() {
+            return self == Harm::Delete && fs::remove_dir_all(path).is_ok();
+        }
+        let bytes = content(path);
+        let middle = bytes.len() / 2;
+        let file = File::options().write(true).open(path).unwrap();
+        let flip = |offset: usize| file.write_all_at(&[bytes[offset] ^ 1], offset as u64);
+        let result = match self {
+            Harm::Delete => fs::remove_file(path),
+            Harm::Overwrite => file.write_all_at(&b"?".repeat(bytes.len().max(100)), 0),
+            _ if bytes.is_empty() => return false,
+            Harm::Empty => file.set_len(0),
+            Harm::CutInHalf => file.set_len(middle as u64),
+            Harm::CutLastByte => file.set_len(bytes.len() as u64 - 1),
+            Harm::ZeroSecondHalf => file.write_all_at(&vec![0; bytes.len() - middle], middle as u64),
+            Harm::FlipFirstByte => flip(0),
+            Harm::FlipMiddleByte => flip(middle),
+            Harm::FlipLastByte => flip(bytes.len() - 1),
+        };
+        result.unwrap();
+        true
+    }
+}
