@@ -61,6 +61,8 @@ const GOALS: &[(&str, &[Goal])] = &[
     ("restart-cold-1000000", &[Rate(10.0)]),
     ("during-compaction", &[AtMost(DURING, 1.5)]),
     ("during-defragmentation", &[AtMost(DURING, 1.5)]),
+    ("during-scrub-1GiB", &[AtMost(DURING, 1.2)]),
+    ("repair-1GiB", &[AtMost("the repair took", 30.0)]),
     ("during-snapshot-1GiB", &[AtMost(DURING, 1.5)]),
 ];
 

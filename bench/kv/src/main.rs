@@ -9,6 +9,7 @@ mod calls;
 mod catalogue;
 mod chart;
 mod cross;
+mod damage;
 mod fill;
 mod floor;
 mod giants;

@@ -51,6 +51,8 @@ impl Row {
         match sample {
             Ok(sample) if side == "ours" => self.ours.push(sample),
             Ok(sample) => self.etcd.push(sample),
+            // The workload measures something that etcd does not have.
+            Err(e) if side != "ours" && e.kind() == io::ErrorKind::Unsupported => {}
             Err(e) => self.fail(side, &e),
         }
     }

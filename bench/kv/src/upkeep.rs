@@ -83,6 +83,13 @@ pub const ALL: &[Workload] = &[
         3,
         Work::Own(crate::giants::measure),
     ),
+    row("during-scrub-1GiB", crate::damage::during_scrub, 1_000_000, 1024),
+    Workload::new(
+        "repair-1GiB",
+        Data::new(3, 1_000_000, 1024),
+        1,
+        Work::Own(crate::damage::repair),
+    ),
     row("watch-resumed-1000000", resumed, 100_000, 256),
 ];
 
@@ -94,7 +101,7 @@ fn fill(cluster: &Cluster, workload: &Workload) -> io::Result<()> {
 }
 
 /// The load: puts of keys that a deletion of the filled ones does not touch.
-fn load(cluster: &Cluster, until: Until<'_>) -> io::Result<Outcome> {
+pub fn load(cluster: &Cluster, until: Until<'_>) -> io::Result<Outcome> {
     let plan = Plan {
         addresses: cluster.addresses().into_iter().take(1).collect(),
         path: ask::PUT,

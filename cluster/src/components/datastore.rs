@@ -24,7 +24,15 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
                 Some(tls::server(&ctx)?),
             );
 
-            let server = member::start(&ctx, &master, options).await?;
+            // A start that waits for a repair can take any time.
+            let Some(server) = stop
+                .run_until_cancelled(member::start(&ctx, &master, options))
+                .await
+                .transpose()?
+            else {
+                return Ok(());
+            };
+            server.kv().set_snapshot_directory(ctx.layout.data.join("snapshots"));
             kv.send_replace(Some(server.kv()));
             *master.kv.lock() = Some(server.kv());
             let outcome = tokio::select! {

@@ -5,6 +5,7 @@
 
 use super::{Context, Master};
 use crate::operations::backup;
+use crate::state::data::store;
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::{Api, Patch, PatchParams};
 use keelson_kvstore::Kv;
@@ -15,7 +16,11 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The type and message of each condition.
-const CONDITIONS: [(&str, &str); 2] = [
+const CONDITIONS: [(&str, &str); 3] = [
+    (
+        "DatastoreRepaired",
+        "The datastore has repaired damaged files; check the disk, and run `keelson status` on the node",
+    ),
     (
         "DatastoreDamaged",
         "A file of the datastore is damaged; run `keelson status` on the node",
@@ -34,7 +39,8 @@ pub async fn publish(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let has_failed_snapshot =
             ctx.state.snapshots.interval().is_some() && backup::last_failure(&ctx.layout).is_some();
-        let present = [kv.damage().is_some(), has_failed_snapshot];
+        let is_repaired = !kv.is_repairing() && !store::kept_by_repairs(&ctx.layout).is_empty();
+        let present = [is_repaired, kv.damage().is_some(), has_failed_snapshot];
         if published != Some(present) {
             match update(&nodes, &ctx.state.node_name, present).await {
                 Ok(()) => published = Some(present),

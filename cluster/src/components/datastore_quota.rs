@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 const CHECK: Duration = Duration::from_secs(1);
-const REPAIRING_LOG: &str = "repairing its damaged log; if this lasts, start all other control-plane nodes";
+const REPAIRING: &str = "repairing its damaged files; if this lasts, start all other control-plane nodes";
 /// The used share of the quota from which history is compacted, and the growth after which that is repeated.
 const SCARCE_PERCENT: u64 = 75;
 const GROWTH_PERCENT: u64 = 5;
@@ -49,11 +49,15 @@ async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
     let mut damage = None;
     loop {
         let measured = measure(&kv).await.ok().map(|(report, _)| report);
-        match kv.damage().filter(|_| !kv.is_repairing_log()) {
+        match kv
+            .damage()
+            .zip(kv.repair_obstacle())
+            .map(|(damage, obstacle)| format!("{damage}; {obstacle}"))
+        {
             // Choosing the remedy reads whole snapshots, so it is done once.
             Some(what) if damage.is_none() => {
                 let layout = ctx.layout.clone();
-                damage = tokio::task::spawn_blocking(move || store::damaged(&layout, what).to_string())
+                damage = tokio::task::spawn_blocking(move || store::unrepaired(&layout, &what).to_string())
                     .await
                     .ok();
             }
@@ -75,8 +79,10 @@ async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
             );
         }
         let repair = kv
-            .is_repairing_log()
-            .then(|| Trouble::Passing(REPAIRING_LOG.to_owned()));
+            .is_repairing()
+            .then(|| REPAIRING.to_owned())
+            .or_else(|| kv.disk_stall())
+            .map(Trouble::Passing);
         ctx.supervisor
             .set_trouble(super::datastore::NAME, damage.clone().map(Trouble::Lasting).or(repair));
         master.store.send_replace(measured);

@@ -65,7 +65,11 @@ impl StateMachine for Store {
         let mut responses = Vec::with_capacity(entries.len());
         while responses.len() < entries.len() {
             let rest = entries.get(responses.len()..).unwrap_or_default();
+            let applied_before = responses.len();
             self.apply_batch(self.state.upgradable_read(), rest, false, &mut responses)?;
+            if responses.len() == applied_before {
+                break;
+            }
         }
         Ok(responses)
     }
@@ -80,8 +84,17 @@ impl StateMachine for Store {
         Ok(responses)
     }
 
+    fn store(&self) -> Option<std::sync::Arc<Store>> {
+        self.this.upgrade()
+    }
+
     fn durable_index(&self) -> Result<u64, StorageError> {
-        match self.db.load().meta_persisted(meta::APPLIED)? {
+        let db = self.db.load();
+        let row = db.meta_persisted(meta::APPLIED);
+        if row.is_err() && db.damage().is_some() {
+            return Ok(self.flushed_index.load(Ordering::Acquire));
+        }
+        match row? {
             None => Ok(0),
             Some(value) => meta::decode_applied(&value)
                 .map(|applied| applied.index)
@@ -90,7 +103,10 @@ impl StateMachine for Store {
     }
 
     fn flush(&self) -> Result<(), StorageError> {
-        self.db.load_full().flush()
+        let applied_index = self.state.read().applied.index;
+        self.db.load_full().flush()?;
+        self.flushed_index.fetch_max(applied_index, Ordering::AcqRel);
+        Ok(())
     }
 
     fn snapshot(&self) -> Result<Box<dyn SnapshotReader>, StorageError> {
@@ -137,8 +153,17 @@ impl Store {
                 }
                 self.applies_long.store(true, Ordering::Release);
             }
+            let previous = writer.applied.clone();
             writer.begin_entry(entry)?;
-            responses.push(self.apply_command(&mut writer, command, &asker)?);
+            match self.apply_command(&mut writer, command, &asker) {
+                Ok(response) => responses.push(response),
+                // The command's effect depends on a damaged record, so it waits for the repair.
+                Err(_) if db.damage().is_some() && !writer.has_changes() => {
+                    writer.applied = previous;
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
             keys += cost.entries;
             if is_long
                 || keys > cost::SHORT_KEYS_MAX
@@ -161,6 +186,7 @@ impl Store {
     ) -> Result<Response, StorageError> {
         let op = command.op();
         let outcome = match self.execute(writer, command, asker) {
+            Ok(_) if writer.is_response_incomplete => Err(Error::Storage),
             Ok(reply) => Ok(reply),
             Err(ReadError::Refused(error)) => Err(error),
             Err(ReadError::Storage(error)) => return Err(error),

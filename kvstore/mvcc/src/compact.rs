@@ -65,6 +65,10 @@ impl Store {
         if !self.trim_pending() {
             return Ok(Slice::Done);
         }
+        // A rebuild relies on this: no version leaves the index of a damaged store.
+        if let Some(damage) = self.damage() {
+            return Err(StorageError(damage));
+        }
         if !progress.active && self.hash_slice(&mut progress)? {
             return Ok(Slice::More);
         }

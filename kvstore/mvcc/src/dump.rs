@@ -10,7 +10,7 @@ use crate::index::Recorded;
 use crate::record::bytes_field;
 use crate::revision::{Rev, Version};
 use crate::state_machine::{AppliedState, StorageError};
-use crate::store::Store;
+use crate::store::{State, Store};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -51,26 +51,29 @@ impl Store {
         };
         let pinned = state.compacted.max(0);
         self.pins.add(pinned);
-        let mut leases: Vec<_> = state
-            .leases
-            .iter()
-            .map(|(id, l)| (id, l.ttl, l.remaining_ttl))
-            .collect();
-        leases.sort_unstable();
         Dump {
             history: History::new(self, &state, rule),
             store: self.clone(),
             pinned,
             ready: VecDeque::new(),
-            holdings: Holdings {
-                revision: state.revision,
-                compacted: state.compacted,
-                applied: state.applied.clone(),
-                leases,
-                alarms: state.alarms.iter().copied().collect(),
-                cluster: state.cluster.clone(),
-                auth: state.stored_auth(),
-            },
+            holdings: state.holdings(),
+        }
+    }
+}
+
+impl State {
+    /// Returns everything but the versions of keys.
+    pub(crate) fn holdings(&self) -> Holdings {
+        let mut leases: Vec<_> = self.leases.iter().map(|(id, l)| (id, l.ttl, l.remaining_ttl)).collect();
+        leases.sort_unstable();
+        Holdings {
+            revision: self.revision,
+            compacted: self.compacted,
+            applied: self.applied.clone(),
+            leases,
+            alarms: self.alarms.iter().copied().collect(),
+            cluster: self.cluster.clone(),
+            auth: self.stored_auth(),
         }
     }
 }

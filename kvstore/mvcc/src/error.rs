@@ -27,7 +27,7 @@ pub enum Error {
     /// A log entry that no version of this program writes.
     #[error("malformed command")]
     Malformed,
-    /// The disk failed under a read; the store must be restarted.
+    /// A record that the response needs is damaged on this member. A write has taken effect all the same.
     #[error("storage failed")]
     Storage,
 }

@@ -54,6 +54,7 @@ mod meta;
 mod pins;
 pub mod range;
 mod read;
+mod rebuild;
 mod record;
 mod reload;
 mod revision;
@@ -84,6 +85,7 @@ pub use listing::{Listing, Piece, Reading};
 pub use load::Load;
 pub use matcher::Matcher;
 pub use read::{Cursor, ReadError, SLICE_KEYS_MAX};
+pub use rebuild::{Rebuild, RebuildError};
 pub use revision::{Rev, Version};
 pub use state_machine::{
     AppliedState, LogEntry, SnapshotChunk, SnapshotReader, SnapshotWriter, StateMachine, StorageError,

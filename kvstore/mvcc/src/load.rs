@@ -4,7 +4,7 @@
 //! returned. A crash before leaves a folder that holds no more than what was flushed; throw it away.
 
 use crate::cluster;
-use crate::db::{Db, Home, KeyMeta};
+use crate::db::{Batch, Db, Home, KeyMeta};
 use crate::dump::Holdings;
 use crate::leases;
 use crate::meta;
@@ -82,15 +82,7 @@ impl Load {
     fn write(&mut self) -> Result<(), StorageError> {
         let mut batch = self.db.batch()?;
         for (version, kv) in self.batch.drain(..) {
-            let record = kv.encode_to_vec();
-            let meta = KeyMeta {
-                create: kv.create_revision,
-                version: kv.version,
-                lease: kv.lease,
-                bytes: u32::try_from(record.len())
-                    .map_err(|_| StorageError("a record is longer than 4 GiB".to_owned()))?,
-            };
-            batch.add(&kv.key, version, &record, &meta);
+            add_record(&mut batch, version, &kv, &kv.encode_to_vec())?;
         }
         self.batch_bytes = 0;
         self.db.write(batch)
@@ -108,16 +100,25 @@ impl Load {
         }
         self.write()?;
         let mut batch = self.db.batch()?;
+        holdings.add_to(&mut batch, trimmed)?;
+        self.db.write(batch)?;
+        self.db.flush()
+    }
+}
+
+impl Holdings {
+    /// Adds all rows of `meta` to the batch of a new store.
+    pub(crate) fn add_to(&self, batch: &mut Batch<'_>, trimmed: i64) -> Result<(), StorageError> {
         batch.set_meta(meta::FORMAT, &meta::FORMAT_NOW);
-        batch.set_meta(meta::APPLIED, &meta::encode_applied(&holdings.applied));
-        batch.set_meta(meta::REVISION, &told.to_le_bytes());
-        if holdings.compacted >= 0 {
-            batch.set_meta(meta::COMPACTED, &holdings.compacted.to_le_bytes());
+        batch.set_meta(meta::APPLIED, &meta::encode_applied(&self.applied));
+        batch.set_meta(meta::REVISION, &self.revision.to_le_bytes());
+        if self.compacted >= 0 {
+            batch.set_meta(meta::COMPACTED, &self.compacted.to_le_bytes());
         }
         if trimmed >= 0 {
-            batch.set_meta(meta::TRIMMED, &trimmed.min(holdings.compacted).to_le_bytes());
+            batch.set_meta(meta::TRIMMED, &trimmed.min(self.compacted).to_le_bytes());
         }
-        for (id, ttl, remaining_ttl) in &holdings.leases {
+        for (id, ttl, remaining_ttl) in &self.leases {
             let lease = leases::Lease {
                 ttl: *ttl,
                 remaining_ttl: *remaining_ttl,
@@ -125,13 +126,13 @@ impl Load {
             };
             batch.set_meta(&leases::meta_key(*id), &lease.encode());
         }
-        for (member, kind) in &holdings.alarms {
+        for (member, kind) in &self.alarms {
             batch.set_meta(&meta::alarm_key(*member, *kind), &[]);
         }
-        for (key, value) in holdings.auth.rows()? {
+        for (key, value) in self.auth.rows()? {
             batch.set_meta(&key, &value);
         }
-        let known = &holdings.cluster;
+        let known = &self.cluster;
         for (id, attributes) in &known.attributes {
             let row = MemberAttributes {
                 member_id: *id,
@@ -149,7 +150,23 @@ impl Load {
         if let Some(downgrade) = &known.downgrade {
             batch.set_meta(cluster::DOWNGRADE, downgrade.as_bytes());
         }
-        self.db.write(batch)?;
-        self.db.flush()
+        Ok(())
     }
+}
+
+/// Adds both rows of a version to a batch. `record` is the encoding of `kv`.
+pub(crate) fn add_record(
+    batch: &mut Batch<'_>,
+    version: Version,
+    kv: &KeyValue,
+    record: &[u8],
+) -> Result<(), StorageError> {
+    let meta = KeyMeta {
+        create: kv.create_revision,
+        version: kv.version,
+        lease: kv.lease,
+        bytes: u32::try_from(record.len()).map_err(|_| StorageError("a record is longer than 4 GiB".to_owned()))?,
+    };
+    batch.add(&kv.key, version, record, &meta);
+    Ok(())
 }

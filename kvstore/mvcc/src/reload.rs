@@ -67,6 +67,29 @@ pub fn index(db: &Db) -> Result<Loaded, StorageError> {
     Ok(Loaded { index, attached })
 }
 
+/// Fills the index from `data`, which is slower, for a store whose `key` is damaged.
+pub fn index_from_records(db: &Db) -> Result<Loaded, StorageError> {
+    let mut loaded = Loaded {
+        index: KeyIndex::default(),
+        attached: Vec::new(),
+    };
+    db.scan_data(crate::Rev::default(), |version, record| {
+        let kv = crate::store::decode_record(Bytes::copy_from_slice(record))?;
+        let change = Recorded {
+            version,
+            bytes: u32::try_from(record.len()).unwrap_or(u32::MAX),
+        };
+        loaded.index.load(&kv.key, change, kv.create_revision, kv.version);
+        if kv.lease != 0 {
+            loaded
+                .attached
+                .push((Bytes::copy_from_slice(&kv.key), version, kv.lease));
+        }
+        Ok(true)
+    })?;
+    Ok(loaded)
+}
+
 /// The rows from a key on and before another.
 fn part(db: &Db, from: &[u8], to: Option<&[u8]>) -> Result<Part, StorageError> {
     let mut builder = Builder::from(from);

@@ -32,11 +32,17 @@ pub trait StateMachine: Send + Sync + 'static {
 
     fn applied_state(&self) -> AppliedState;
     /// Applies entries in order; one response each (a default for entries without a command). An error is
-    /// damage of the store, never a refusal of a command: refusals are responses.
+    /// damage of the store, never a refusal of a command: refusals are responses. If there are fewer responses than
+    /// entries, the next entry depends on a damaged record, and can be applied after the repair.
     fn apply(&self, entries: &[LogEntry]) -> Result<Vec<Self::Response>, StorageError>;
     /// Applies as many of the first entries as take a few milliseconds. None: the first one takes long.
     fn apply_briefly(&self, entries: &[LogEntry]) -> Result<Vec<Self::Response>, StorageError> {
         self.apply(entries)
+    }
+
+    /// Returns the store whose damaged records the log repairs, if the machine has one.
+    fn store(&self) -> Option<std::sync::Arc<crate::Store>> {
+        None
     }
 
     /// Highest index whose effects are on disk: the log may be purged up to it and no further.

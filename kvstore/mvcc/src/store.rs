@@ -106,7 +106,10 @@ impl State {
                 "the state is in a layout of another version of this program; restore it from a snapshot".to_owned(),
             ));
         }
-        let loaded = reload::index(db)?;
+        let loaded = match reload::index(db) {
+            Err(_) if db.damage().is_some() => reload::index_from_records(db)?,
+            loaded => loaded?,
+        };
         state.index = loaded.index;
         for (key, version, lease) in loaded.attached {
             if state.index.get(&key).is_some_and(|e| e.latest() == version) {
@@ -141,6 +144,8 @@ pub struct Store {
     pub(crate) lease_observer: OnceLock<Box<dyn Fn(LeaseChange) + Send + Sync>>,
     pub(crate) counters: Counters,
     pub(crate) applies_long: AtomicBool,
+    /// The applied index at the last flush that was asked for.
+    pub(crate) flushed_index: AtomicU64,
     pub(crate) commit_observer: OnceLock<Box<dyn Fn(Commit) + Send + Sync>>,
     pub(crate) auth_observer: OnceLock<Box<dyn Fn(AuthChange) + Send + Sync>>,
     revision: AtomicI64,
@@ -178,6 +183,7 @@ impl Store {
             lease_observer: OnceLock::new(),
             counters: Counters::default(),
             applies_long: AtomicBool::new(false),
+            flushed_index: AtomicU64::new(state.applied.index),
             commit_observer: OnceLock::new(),
             auth_observer: OnceLock::new(),
             revision: AtomicI64::new(state.revision),
@@ -249,6 +255,11 @@ impl Store {
     /// Describes the first damage that any operation has met in the present files.
     pub fn damage(&self) -> Option<String> {
         self.db.load().damage()
+    }
+
+    /// Deletes the files of a temporary store when it is closed.
+    pub fn delete_when_closed(&self) {
+        self.db.load().retire();
     }
 
     pub fn alarms(&self) -> Vec<(u64, i32)> {

@@ -64,13 +64,17 @@ fn check(view: &View<'_>, request: &pb::TxnRequest, path: &Path) -> Result<(), R
     Ok(())
 }
 
-pub fn check_put(view: &View<'_>, request: &pb::PutRequest) -> Result<(), Error> {
+pub fn check_put(view: &View<'_>, request: &pb::PutRequest) -> Result<(), ReadError> {
     if request.lease != 0 && view.state.leases.get(request.lease).is_none() {
-        return Err(Error::LeaseNotFound);
+        return Err(Error::LeaseNotFound.into());
     }
     let needs_key = request.ignore_value || request.ignore_lease;
     if needs_key && !view.state.index.get(&request.key).is_some_and(|e| e.is_live()) {
-        return Err(Error::KeyNotFound);
+        return Err(Error::KeyNotFound.into());
+    }
+    if needs_key {
+        // Damage must be met before the transaction changes anything.
+        view.get(&request.key)?;
     }
     Ok(())
 }
@@ -78,8 +82,10 @@ pub fn check_put(view: &View<'_>, request: &pb::PutRequest) -> Result<(), Error>
 /// The request must have passed [`check_put`].
 pub fn put(writer: &mut Writer<'_>, request: &pb::PutRequest) -> Result<pb::PutResponse, ReadError> {
     let mut previous = None;
-    if request.prev_kv || request.ignore_value || request.ignore_lease {
+    if request.ignore_value || request.ignore_lease {
         previous = writer.view().get(&request.key)?;
+    } else if request.prev_kv {
+        previous = writer.read_for_response(|view| Ok(view.get(&request.key)?))?;
     }
     let (mut value, mut lease) = (request.value.clone(), request.lease);
     if let Some(previous) = &previous {
@@ -104,7 +110,7 @@ pub fn delete_range(
 ) -> Result<pb::DeleteRangeResponse, ReadError> {
     let range = KeyRange::new(request.key.clone(), request.range_end.clone());
     let prev_kvs = if request.prev_kv {
-        writer.view().current(&range, false)?
+        writer.read_for_response(|view| Ok(view.current(&range, false)?))?
     } else {
         Vec::new()
     };
@@ -121,7 +127,9 @@ fn execute(writer: &mut Writer<'_>, request: &pb::TxnRequest, path: &Path) -> Re
     let mut responses = Vec::with_capacity(branch(request, path).len());
     for op in branch(request, path) {
         let response = match &op.request {
-            Some(Request::RequestRange(r)) => Some(Response::ResponseRange(writer.view().range(r)?)),
+            Some(Request::RequestRange(r)) => {
+                Some(Response::ResponseRange(writer.read_for_response(|view| view.range(r))?))
+            }
             Some(Request::RequestPut(r)) => Some(Response::ResponsePut(put(writer, r)?)),
             Some(Request::RequestDeleteRange(r)) => Some(Response::ResponseDeleteRange(delete_range(writer, r)?)),
             Some(Request::RequestTxn(r)) => match nested.next() {
@@ -173,4 +181,42 @@ pub fn has_put(request: &pb::TxnRequest) -> bool {
             Some(Request::RequestTxn(nested)) => has_put(nested),
             _ => false,
         })
+}
+
+/// Returns reads of the records on which a command's effect may depend. Most commands need only the index.
+pub fn records_needed_by(command: &crate::Command) -> Vec<pb::RangeRequest> {
+    let mut reads = Vec::new();
+    match command {
+        crate::Command::Put(request) => reads.extend(record_needed_by_put(request)),
+        crate::Command::Txn(request) => add_needed_records(request, &mut reads),
+        _ => {}
+    }
+    reads
+}
+
+fn record_needed_by_put(request: &pb::PutRequest) -> Option<pb::RangeRequest> {
+    (request.ignore_value || request.ignore_lease).then(|| pb::RangeRequest {
+        key: request.key.clone(),
+        ..Default::default()
+    })
+}
+
+fn add_needed_records(request: &pb::TxnRequest, reads: &mut Vec<pb::RangeRequest>) {
+    use pb::compare::CompareTarget;
+    for compare in &request.compare {
+        if matches!(compare.target(), CompareTarget::Value | CompareTarget::Lease) {
+            reads.push(pb::RangeRequest {
+                key: compare.key.clone(),
+                range_end: compare.range_end.clone(),
+                ..Default::default()
+            });
+        }
+    }
+    for operation in request.success.iter().chain(&request.failure) {
+        match &operation.request {
+            Some(Request::RequestPut(put)) => reads.extend(record_needed_by_put(put)),
+            Some(Request::RequestTxn(nested)) => add_needed_records(nested, reads),
+            _ => {}
+        }
+    }
 }

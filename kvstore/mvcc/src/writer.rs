@@ -7,6 +7,7 @@ use crate::index::NewVersion;
 use crate::keyrange::{End, KeyRange};
 use crate::leases::LeaseChange;
 use crate::meta;
+use crate::read::ReadError;
 use crate::revision::{Rev, Version};
 use crate::state_machine::{AppliedState, LogEntry, StorageError};
 use crate::store::{State, Store};
@@ -36,6 +37,8 @@ pub struct Writer<'a> {
     pub applied: AppliedState,
     /// The lease that goes together with its keys. Its revocation ends the batch.
     pub revoked: Option<i64>,
+    /// Whether the response to the command under way lacks a damaged record.
+    pub is_response_incomplete: bool,
 }
 
 impl State {
@@ -58,6 +61,7 @@ impl<'a> Writer<'a> {
             finished: Vec::new(),
             changes: Vec::new(),
             revoked: None,
+            is_response_incomplete: false,
         })
     }
 
@@ -92,6 +96,25 @@ impl<'a> Writer<'a> {
             finished: &self.finished,
             changes: &self.changes,
             revision: self.revision(),
+        }
+    }
+
+    /// Returns whether the command under way has changed a key.
+    pub fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
+    /// Reads something that only the response needs. If that is damaged, the command goes on, and its response fails.
+    pub fn read_for_response<T: Default>(
+        &mut self,
+        read: impl FnOnce(View<'_>) -> Result<T, ReadError>,
+    ) -> Result<T, ReadError> {
+        match read(self.view()) {
+            Err(ReadError::Storage(_)) if self.db.damage().is_some() => {
+                self.is_response_incomplete = true;
+                Ok(T::default())
+            }
+            result => result,
         }
     }
 
@@ -197,6 +220,7 @@ impl<'a> Writer<'a> {
 
     /// Ends a command: if it changed something, that is a new revision.
     pub fn finish_command(&mut self) {
+        self.is_response_incomplete = false;
         if self.changes.is_empty() {
             return;
         }

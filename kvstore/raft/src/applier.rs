@@ -69,9 +69,9 @@ fn to_machine(entry: Entry) -> io::Result<Applying> {
     Ok(Applying { entry, origin, members })
 }
 
-/// The command of an entry; empty if it has none.
-pub(crate) fn command_of(entry: Entry) -> io::Result<Bytes> {
-    to_machine(entry).map(|applying| applying.entry.command)
+/// Returns an entry as the machine applies it.
+pub(crate) fn machine_entry_of(entry: Entry) -> io::Result<LogEntry> {
+    to_machine(entry).map(|applying| applying.entry)
 }
 
 /// Who hears that an entry is applied.
@@ -222,6 +222,12 @@ impl Applier {
             {
                 failure.get_or_init(|| error.to_string());
             }
+            let is_held = failure.get().is_none() && !batch.entries.is_empty();
+            parts.published.is_apply_held.store(is_held, Ordering::Release);
+            if is_held && parts.published.is_ending() {
+                failure.get_or_init(|| "the next entry depends on a damaged record".to_owned());
+            }
+            !is_held
         }));
         Ok(())
     }

@@ -60,6 +60,16 @@ impl Context {
         self.set_members(all);
     }
 
+    /// Returns the other members whose addresses are known.
+    pub(crate) fn peers(&self) -> Vec<u64> {
+        self.urls
+            .lock()
+            .keys()
+            .copied()
+            .filter(|id| *id != self.node_id)
+            .collect()
+    }
+
     pub(crate) fn note_left(&self, id: u64) {
         self.left.lock().insert(id);
     }

@@ -4,7 +4,7 @@
 //! one does with the crate that names its types. openraft is to be compiled once.
 use crate::{
     Error, InspectedLog, Member, Options, Start, Transport,
-    applier::command_of,
+    applier::machine_entry_of,
     barrier::Barrier,
     changes::{Caretaker, Changes},
     context::Context,
@@ -12,14 +12,15 @@ use crate::{
     log_store::READ_BYTES_MAX,
     machine::{AnyMachine, MachineAdapter, Parts, Progress},
     marker::Marker,
-    proposer,
-    recovery::{self, Recovery},
+    proposer, purge,
+    recovery::Recovery,
+    repair::Repairs,
     runtime::{self, Instant},
     scribe::Demand,
     snapshot, start,
     types::{Reply, Types, entry_from_wal, entry_id},
     waiters::Waiters,
-    watcher::{Published, Watcher, flush_when_wanted, from_fatal, stopped, watch_members},
+    watcher::{Published, Watcher, from_fatal, stopped, watch_members},
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -61,13 +62,14 @@ pub(crate) struct Inner {
     pub(crate) barrier: Arc<Barrier>,
     pub(crate) changes: Arc<Changes>,
     pub(crate) recovery: Arc<Recovery>,
+    pub(crate) repairs: Arc<Repairs>,
     forwarder: Arc<Forwarder>,
     waiters: Arc<Waiters>,
     pub(crate) snapshots: Arc<snapshot::Receiver>,
     data: WatchReceiverOf<Types, openraft::metrics::RaftDataMetrics<Types>>,
     pub(crate) demand: Arc<Demand>,
     pending_bytes: AtomicUsize,
-    stop: watch::Sender<bool>,
+    stop: StopSignal,
     closed: AtomicBool,
 }
 
@@ -109,7 +111,7 @@ impl Inner {
             self.context.clone(),
             self.progress.clone(),
         );
-        let stop = || self.stop.subscribe();
+        let stop = || self.stop.sender.subscribe();
         let watcher = Watcher {
             raft: raft.clone(),
             context: context.clone(),
@@ -117,8 +119,22 @@ impl Inner {
         };
         runtime::spawn(watcher.run(stop()));
         runtime::spawn(watch_members(context.clone(), &progress, stop()));
-        runtime::spawn(self.recovery.clone().run(raft.clone(), stop()));
-        runtime::spawn(flush_when_wanted(raft, context, progress, stop()));
+        runtime::spawn(
+            self.recovery
+                .clone()
+                .run(raft.clone(), self.options.dir.clone(), stop()),
+        );
+        self.stop.spawn(self.repairs.clone().keep_log_whole(raft.clone()));
+        self.stop
+            .spawn(crate::stall::hand_over_when_stalled(raft.clone(), self.repairs.clone()));
+        self.stop
+            .spawn(purge::flush_when_wanted(raft.clone(), progress.clone()));
+        self.stop.spawn(purge::purge_after_flushes(
+            raft,
+            progress,
+            self.wal.clone(),
+            self.options.clone(),
+        ));
         runtime::spawn(Caretaker(self.changes.clone()).run(stop()));
         runtime::spawn(self.forwarder.clone().run(stop()));
         let (waiters, mut failed, mut stop) = (self.waiters.clone(), self.context.published.failed.subscribe(), stop());
@@ -133,9 +149,34 @@ impl Inner {
     }
 }
 
-impl Drop for Inner {
+/// The signal that ends a node's tasks. Dropping it sends it, also when a start is cancelled.
+struct StopSignal {
+    sender: watch::Sender<bool>,
+    published: Arc<Published>,
+}
+
+impl StopSignal {
+    fn send(&self) {
+        self.published.is_stopping.store(true, Ordering::Release);
+        self.sender.send_replace(true);
+    }
+
+    /// Runs a task until the signal is sent.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let mut stop = self.sender.subscribe();
+        runtime::spawn(async move {
+            tokio::select! {
+                biased;
+                () = stopped(&mut stop) => {}
+                () = task => {}
+            }
+        });
+    }
+}
+
+impl Drop for StopSignal {
     fn drop(&mut self) {
-        self.stop.send_replace(true);
+        self.send();
     }
 }
 
@@ -187,18 +228,29 @@ impl Inner {
         let progress = Arc::new(Progress::default());
         let log = match log {
             Some(log) => log,
-            None => start::inspect_log(options.clone()).await?,
+            None => start::inspect_log(options.clone(), machine.applied_state()).await?,
         };
+        let published = Published::new();
+        let stop = StopSignal {
+            sender: watch::Sender::new(false),
+            published: published.clone(),
+        };
+        let context = Context::new(&options, transport, published.clone());
+        let (repairs, findings) = Repairs::open(
+            log,
+            &options,
+            &start,
+            context.clone(),
+            machine.clone(),
+            progress.clone(),
+        )
+        .await?;
+        // The start itself may apply an entry that needs a damaged record.
+        stop.spawn(repairs.clone().keep_records_whole());
+        let lost_end = repairs.before_raft_starts(findings).await?;
+        let is_recovering = lost_end.is_some();
+        let wal = repairs.wal.clone();
         let applied = machine.applied_state();
-        let is_recovering = log.check(&applied, start == Start::ForceNew)?.recovering;
-        if let Some(lost) = log.lost_entries(&applied) {
-            tracing::warn!("{lost}; this member gets them from its group before it takes part in elections");
-        }
-        let lost_end = log.inspection.lost_end();
-        let wal = start::open_log(log).await?;
-        if is_recovering {
-            recovery::align_with_state(&wal, &applied).await?;
-        }
         let start = match start {
             // A member that began alone has not kept its first entry anywhere else.
             Start::Form(founders) if is_recovering && founders.len() == 1 => Start::Join,
@@ -207,8 +259,7 @@ impl Inner {
         let marker = Arc::new(Marker::of(&options.dir));
         let formed = start::seed(&wal, &options, start, &applied).await?;
         start::raise_term(&wal, &options, &applied).await?;
-        let published = Published::new();
-        let context = Context::new(&options, transport, published.clone());
+
         let waiters = Arc::new(Waiters::new(options.node_id));
         let parts = Parts {
             wal: wal.clone(),
@@ -222,8 +273,10 @@ impl Inner {
             applies_apart: options.applies_apart,
         };
         let demand = Arc::<Demand>::default();
-        let raft = start::build(&options, &wal, context.clone(), parts, demand.clone(), is_recovering).await?;
-        let stop = watch::Sender::new(false);
+        let raft = start::build(&options, &wal, context.clone(), parts, demand.clone(), is_recovering)
+            .await
+            .map_err(|error| published.failed.borrow().clone().unwrap_or(error))?;
+
         let inner = Arc::new(Inner {
             barrier: Barrier::new(context.clone(), raft.clone()),
             changes: Changes::new(raft.clone(), context.clone()),
@@ -231,6 +284,7 @@ impl Inner {
             forwarder: Forwarder::new(context.clone(), waiters.clone()),
             snapshots: snapshot::Receiver::new(context.clone(), machine.clone(), raft.clone()),
             data: raft.data_metrics(),
+            repairs,
             demand,
             pending_bytes: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
@@ -390,7 +444,7 @@ impl Inner {
                 .map_err(std::io::Error::other)?;
             from = part.last().map_or(upto, |last| last.id.index) + 1;
             for entry in part {
-                visit(command_of(entry_from_wal(entry)?)?);
+                visit(machine_entry_of(entry_from_wal(entry)?)?.command);
             }
         }
         Ok(())
@@ -481,21 +535,6 @@ impl Inner {
             self.raft.trigger().snapshot().await.map_err(|f| from_fatal(&f))
         })
     }
-    /// [`crate::Node::purge_damaged_log`].
-    pub(crate) fn purge_damaged_log(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move {
-            start::durable(|done| self.wal.leave_damaged_segment(done)).await?;
-            let flushed = self.data.borrow_watched().snapshot;
-            if let Some(flushed) = flushed {
-                self.raft
-                    .trigger()
-                    .purge_log(flushed.index)
-                    .await
-                    .map_err(|fatal| from_fatal(&fatal))?;
-            }
-            self.flush().await
-        })
-    }
     /// [`crate::Node::shutdown`].
     pub(crate) fn shutdown(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(self.end())
@@ -520,7 +559,7 @@ impl Inner {
     async fn close_core(&self) -> Result<(), Error> {
         self.closed.store(true, Ordering::Release);
         self.context.published.reads_are_local.store(false, Ordering::Release);
-        self.stop.send_replace(true);
+        self.stop.send();
         let ended = self
             .raft
             .shutdown()

@@ -16,7 +16,8 @@
 //! - A leader that has not heard its quorum for an election timeout takes no proposals and says that there is no leader.
 //! - A member gets its vote when it has caught up, never at its addition: no quorum counts on a member that never came.
 //! - A member whose log has lost its end helps to elect no leader that may lack a committed entry.
-//! - Only a recovery polls. Alone in its group a node has no timer that runs.
+//! - Damaged entries, records and states are repaired from any whole copy. A leader whose disk stalls hands over.
+//! - Alone in its group, an undamaged node has no timer that runs.
 //!
 //! # Entry points
 //! [`Node::start`], [`Node::propose`], [`Node::read_index`], [`Node::watch_leader`], [`Node::members`] and the changes of
@@ -42,16 +43,20 @@ mod inner;
 mod log_store;
 mod machine;
 mod marker;
+mod member_file;
 mod members;
 mod network;
 mod node;
 mod options;
 mod peer;
 mod proposer;
+mod purge;
 mod recovery;
+mod repair;
 pub mod runtime;
 mod scribe;
 mod snapshot;
+mod stall;
 mod start;
 mod stats;
 #[cfg(test)]
@@ -67,13 +72,14 @@ mod wire;
 pub use changes::{CAUGHT_UP_ENTRIES, PeerProgress};
 pub use error::Error;
 pub use inner::{APPLY_GAP_MAX, COMMAND_BYTES_MAX, LeaderState, PENDING_BYTES_MAX, PENDING_PROPOSALS_MAX};
-pub use keelson_wal::{Disk, OsDisk, make_dir};
+pub use keelson_wal::{Disk, DiskLatency, OsDisk, make_dir, owner_of};
 pub use marker::{mark_restored, membership_blob};
 pub use members::{MemberView, Members};
 pub use node::Node;
 pub use options::{Options, Start, Timers, WasRemoved};
 pub use peer::PeerHandler;
 pub use recovery::accept_loss;
+pub use repair::LocalSnapshots;
 pub use snapshot::PIECE_BYTES_MAX;
 pub use stats::{PeerStats, ROUND_TRIP_BUCKETS_MICROS, Stats};
 pub use transport::{NoTransport, Requests, Responses, Transport, TransportError};

@@ -5,6 +5,7 @@ use crate::types::{
     Entry, LogId, Types, Vote, entry_from_wal, entry_id, entry_to_wal, from_entry_id, vote_from_wal, vote_to_wal,
 };
 use crate::watcher::Published;
+use crate::{Timers, runtime};
 use futures::{Stream, stream};
 use keelson_wal::Wal;
 use openraft::{
@@ -29,26 +30,46 @@ pub(crate) struct LogStore {
     scribe: Arc<Scribe>,
     marker: Arc<Marker>,
     published: Arc<Published>,
+    timers: Timers,
 }
 
 impl LogStore {
-    pub(crate) fn new(wal: Wal, marker: Arc<Marker>, demand: Arc<Demand>, published: Arc<Published>) -> Self {
+    pub(crate) fn new(
+        wal: Wal,
+        marker: Arc<Marker>,
+        demand: Arc<Demand>,
+        published: Arc<Published>,
+        timers: Timers,
+    ) -> Self {
         let scribe = Scribe::start(wal.clone(), demand);
         LogStore {
             wal,
             scribe,
             marker,
             published,
+            timers,
         }
     }
 
-    /// By openraft's count of indexes.
-    fn read(&self, lo: u64, hi: u64) -> io::Result<Vec<Entry>> {
-        let entries = self
-            .wal
-            .read(lo.saturating_add(1), hi.saturating_add(1), READ_BYTES_MAX)
-            .map_err(to_io)?;
-        entries.into_iter().map(entry_from_wal).collect()
+    /// Reads by openraft's count of indexes. For a damaged entry, it waits for the repair as long as a request would.
+    async fn read(&self, lo: u64, hi: u64) -> io::Result<Vec<Entry>> {
+        let mut waited = std::time::Duration::ZERO;
+        loop {
+            match self
+                .wal
+                .read(lo.saturating_add(1), hi.saturating_add(1), READ_BYTES_MAX)
+            {
+                Err(keelson_wal::Error::DamagedEntry { .. })
+                    if waited < self.timers.request() && !self.published.is_ending() =>
+                {
+                    self.published.log_damaged.notify_one();
+                    let pause = (waited + std::time::Duration::from_millis(1)).min(self.timers.heartbeat);
+                    runtime::sleep(pause).await;
+                    waited += pause;
+                }
+                entries => return entries.map_err(to_io)?.into_iter().map(entry_from_wal).collect(),
+            }
+        }
     }
 }
 
@@ -91,7 +112,7 @@ impl RaftLogReader<Types> for LogStore {
         let (mut lo, hi) = bounds(&range);
         let mut out: Vec<Entry> = Vec::new();
         while lo < hi {
-            let part = self.read(lo, hi)?;
+            let part = self.read(lo, hi).await?;
             let Some(last) = part.last() else { break };
             lo = last.log_id.index + 1;
             out.extend(part);
@@ -100,7 +121,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        let entries = self.read(start, end)?;
+        let entries = self.read(start, end).await?;
         // A stream may still read on from a place that was purged since openraft gave it up. What comes after the hole is
         // no answer: nothing is, and openraft asks again with what it knows by then.
         let follows = entries.first().is_some_and(|first| first.log_id.index == start);
@@ -116,7 +137,7 @@ impl RaftLogReader<Types> for LogStore {
         let start = (self.clone(), lo, VecDeque::new());
         stream::unfold(start, move |(store, mut lo, mut ready)| async move {
             if ready.is_empty() && lo < hi {
-                match store.read(lo, hi) {
+                match store.read(lo, hi).await {
                     Ok(part) => {
                         // Nothing more is an end, and so is a failure after it was told.
                         lo = part.last().map_or(hi, |last| last.log_id.index + 1);
@@ -199,6 +220,10 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let upto = entry_id(&log_id);
+        if self.wal.id_at(upto.index) == Some(upto) && matches!(self.marker.get(), Ok(None)) {
+            // Nothing depends on this being durable, and no heartbeat is sent while Raft waits here.
+            return self.wal.purge(upto, Box::new(drop)).map_err(to_io);
+        }
         durable(|done| self.wal.purge(upto, done)).await?;
         // The log goes on after the snapshot that was put in.
         match self.marker.get() {

@@ -37,6 +37,7 @@ const APPLY_ENTRIES_MAX: usize = 256;
 /// A state machine whose answers have lost their type, so that openraft is compiled for one machine only.
 pub(crate) trait AnyMachine: Send + Sync + 'static {
     fn applied_state(&self) -> AppliedState;
+    fn store(&self) -> Option<Arc<keelson_mvcc::Store>>;
     fn apply(&self, entries: &[LogEntry], brief: bool) -> Result<Vec<Reply>, StorageError>;
     fn durable_index(&self) -> Result<u64, StorageError>;
     fn flush(&self) -> Result<(), StorageError>;
@@ -50,13 +51,17 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
     fn applied_state(&self) -> AppliedState {
         self.0.applied_state()
     }
+
+    fn store(&self) -> Option<Arc<keelson_mvcc::Store>> {
+        self.0.store()
+    }
     fn apply(&self, entries: &[LogEntry], brief: bool) -> Result<Vec<Reply>, StorageError> {
         let replies = if brief {
             self.0.apply_briefly(entries)?
         } else {
             self.0.apply(entries)?
         };
-        if replies.len() > entries.len() || (!brief && replies.len() < entries.len()) {
+        if replies.len() > entries.len() {
             return Err(StorageError(format!(
                 "{} answers to {} entries",
                 replies.len(),
@@ -91,6 +96,8 @@ pub(crate) struct Progress {
     unflushed_bytes: AtomicU64,
     unflushed_entries: AtomicU64,
     pub flush_wanted: Notify,
+    /// The applied index at the last of those flushes.
+    pub flushed: watch::Sender<u64>,
     /// The core runs: whoever asks for the current snapshot wants to send it.
     pub running: AtomicBool,
 }
@@ -279,6 +286,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
         SnapshotBuilder {
             machine: self.parts.machine.clone(),
             state: self.parts.machine.applied_state(),
+            progress: self.parts.progress.clone(),
             snapshot: self.snapshot.clone(),
         }
     }
@@ -321,6 +329,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
 pub(crate) struct SnapshotBuilder {
     machine: Arc<dyn AnyMachine>,
     state: AppliedState,
+    progress: Arc<Progress>,
     snapshot: Arc<Mutex<Option<SnapshotMetaOf<Types>>>>,
 }
 
@@ -347,6 +356,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         if newest.as_ref().is_none_or(|n| n.last_log_id < meta.last_log_id) {
             *newest = Some(meta.clone());
         }
+        self.progress.flushed.send_replace(self.state.index);
         Ok(named(meta))
     }
 }

@@ -70,18 +70,24 @@ impl<M: StateMachine> Node<M> {
 
     /// Verifies the log's files, as [`keelson_wal::Wal::scrub`] describes. It blocks.
     pub fn scrub_log(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> std::io::Result<()> {
-        self.inner.wal.scrub(pace).map_err(std::io::Error::other)
+        let result = self.inner.wal.scrub(pace);
+        self.inner.context.published.log_damaged.notify_one();
+        result.map_err(std::io::Error::other)
     }
 
-    /// Describes the damage that a scrub has found in the log.
+    /// Describes the damage that is known in the log, until it is repaired.
     pub fn log_damage(&self) -> Option<String> {
         self.inner.wal.damage()
     }
 
-    /// Purges the log up to the last flush of the state, and begins the next flush. Repeated calls remove a damaged
-    /// segment once all of its entries are applied.
-    pub async fn purge_damaged_log(&self) -> Result<(), Error> {
-        self.inner.purge_damaged_log().await
+    /// Says why the damaged state has not been repaired, once an attempt has failed. The text may quote a key.
+    pub fn repair_obstacle(&self) -> Option<String> {
+        self.inner.repairs.obstacle()
+    }
+
+    /// Returns the number of repairs that were completed since the start.
+    pub fn completed_repairs(&self) -> u64 {
+        self.inner.repairs.completed.load(Ordering::Relaxed)
     }
 
     pub fn machine(&self) -> &Arc<M> {

@@ -1,5 +1,5 @@
 //! What a node is told at its start.
-use crate::{Disk, Member};
+use crate::{Disk, LocalSnapshots, Member, PeerHandler};
 use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc, time::Duration};
 
 /// etcd's request timeout: this, and two elections.
@@ -102,6 +102,13 @@ pub struct Options {
     pub disk: Option<Arc<dyn Disk>>,
     /// A thread of its own applies all entries, and not only those that take long.
     pub applies_apart: bool,
+    /// The snapshots on this machine from which damage can be repaired.
+    pub local_snapshots: Option<Arc<dyn LocalSnapshots>>,
+    /// This is called if the start waits for a repair. The caller must then serve the handler until the start returns,
+    /// since the other members may be waiting for this one.
+    pub on_repair_at_start: Option<Arc<dyn Fn(PeerHandler) + Send + Sync>>,
+    /// Flushed entries are not kept for absent followers beyond this size of the log.
+    pub catchup_bytes: u64,
 }
 
 impl Options {
@@ -120,6 +127,9 @@ impl Options {
             was_removed: None,
             disk: None,
             applies_apart: false,
+            local_snapshots: None,
+            on_repair_at_start: None,
+            catchup_bytes: 128 << 20,
         }
     }
 }

@@ -3,8 +3,9 @@ use crate::{
     COMMAND_BYTES_MAX, Requests, Responses, TransportError,
     inner::Inner,
     network::weight,
+    repair::Repairs,
     runtime,
-    types::{Command, ORIGIN_BYTES, Origin},
+    types::{Command, LogId, ORIGIN_BYTES, Origin, Vote, entry_id, vote_to_wal},
     wire,
 };
 use bytes::Bytes;
@@ -31,6 +32,7 @@ const REFUSALS_MAX: usize = 1024;
 #[derive(Clone)]
 pub struct PeerHandler {
     inner: Weak<Inner>,
+    repairs: Weak<Repairs>,
 }
 
 fn ended(what: impl ToString) -> TransportError {
@@ -41,11 +43,36 @@ fn from_raft<E: std::error::Error>(error: RaftError<crate::types::Types, E>) -> 
     ended(error)
 }
 
+/// Returns whether the log alone shows that a heartbeat succeeds: the member has granted no later vote, since that goes
+/// to the log first, and the entry that the heartbeat names is durable.
+fn log_confirms(wal: &keelson_wal::Wal, vote: &Vote, previous: Option<&LogId>) -> bool {
+    let is_durable = |id: keelson_wal::EntryId| wal.id_at(id.index) == Some(id) && wal.is_durable(id.index);
+    wal.state().vote == Some(vote_to_wal(vote)) && previous.map(entry_id).is_none_or(is_durable)
+}
+
 impl PeerHandler {
     pub(crate) fn new(inner: &Arc<Inner>) -> Self {
         PeerHandler {
             inner: Arc::downgrade(inner),
+            repairs: Arc::downgrade(&inner.repairs),
         }
+    }
+
+    /// Returns a handler that serves only [`Self::repair`].
+    pub(crate) fn before_start(repairs: &Arc<Repairs>) -> Self {
+        PeerHandler {
+            inner: Weak::new(),
+            repairs: Arc::downgrade(repairs),
+        }
+    }
+
+    /// Returns copies of what is damaged on the caller, and this member's condition.
+    pub fn repair(&self, request: pb::RepairRequest) -> BoxFuture<'_, Result<pb::RepairResponse, TransportError>> {
+        Box::pin(async move {
+            let repairs = self.repairs.upgrade().ok_or_else(|| ended("the member has ended"))?;
+            let is_running_whole = self.inner().is_ok_and(|inner| !inner.recovery.is_recovering());
+            repairs.serve(request, is_running_whole).await
+        })
     }
 
     fn inner(&self) -> Result<Arc<Inner>, TransportError> {
@@ -114,10 +141,19 @@ impl PeerHandler {
             counters.received_bytes.fetch_add(weight(&request), Ordering::Relaxed);
             let request = wire::append_from(request)?;
             inner.context.published.note_heard();
+            let vote = request.vote;
+            let previous = request.prev_log_id;
+            let is_empty = request.entries.is_empty();
             let once = stream::once(std::future::ready(request));
             let answers = inner.raft.stream_append(once);
             futures::pin_mut!(answers);
-            match answers.next().await {
+            // openraft responds only after every earlier write is durable, so slow disks would cost the leader its quorum.
+            let response = match runtime::timeout(inner.context.timers.heartbeat / 3, answers.next()).await {
+                Ok(response) => response,
+                Err(_) if is_empty && log_confirms(&inner.wal, &vote, previous.as_ref()) => Some(Ok(Ok(previous))),
+                Err(_) => answers.next().await,
+            };
+            match response {
                 Some(Ok(result)) => Ok(wire::appended_to(result)),
                 Some(Err(fatal)) => Err(ended(fatal)),
                 None => Err(ended("no answer")),

@@ -22,6 +22,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -72,7 +73,12 @@ impl Recovery {
     }
 
     /// Recovers if that is needed, and then keeps the voters on record for a later recovery.
-    pub(crate) async fn run(self: Arc<Self>, raft: RaftHandle, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        raft: RaftHandle,
+        log_directory: PathBuf,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let work = async {
             if let Some(lost_end) = &self.lost_end {
                 self.wait_until_whole(&raft, lost_end).await;
@@ -81,7 +87,7 @@ impl Recovery {
                 raft.runtime_config().elect(true);
                 tracing::info!("the log is whole again, and this member takes part in elections");
             }
-            self.record_voters(&raft).await
+            self.record_members(&raft, &log_directory).await
         };
         tokio::select! {
             biased;
@@ -156,14 +162,20 @@ impl Recovery {
         join_all(queries).await.into_iter().flatten().collect()
     }
 
-    async fn record_voters(&self, raft: &RaftHandle) -> Result<(), Error> {
+    async fn record_members(&self, raft: &RaftHandle, log_directory: &Path) -> Result<(), Error> {
         let mut metrics = raft.server_metrics();
-        let mut recorded = Vec::new();
+        let mut recorded = Members::default();
         loop {
-            let voters: Vec<u64> = metrics.borrow_and_update().membership_config.voter_ids().collect();
-            if voters != recorded {
-                durable(|done| self.wal.save_voters(voters.clone(), done)).await?;
-                recorded = voters;
+            let members = Members::of(&metrics.borrow_and_update().membership_config);
+            if members != recorded {
+                durable(|done| self.wal.save_voters(members.voters().collect(), done)).await?;
+                recorded = members.clone();
+                let directory = log_directory.to_owned();
+                if let Ok(Err(error)) =
+                    runtime::spawn_blocking(move || crate::member_file::update(&directory, &members)).await
+                {
+                    tracing::warn!(%error, "record the members' addresses beside the log");
+                }
             }
             if metrics.changed().await.is_err() {
                 return Ok(());
@@ -184,22 +196,34 @@ pub(crate) async fn align_with_state(wal: &Wal, applied: &AppliedState) -> Resul
     if applied.index == 0 || wal.state().purged == Some(applied) {
         return Ok(());
     }
-    // This is the applied entry, or the next one if the log begins there.
-    let entries = wal
-        .read(applied.index, applied.index + 2, 0)
-        .map_err(|error| Error::Fatal(error.to_string()))?;
-    if entries.first().is_none_or(|entry| entry.id.term != applied.term) {
+
+    let fits = match wal.id_at(applied.index) {
+        Some(id) => id == applied,
+        None => wal
+            .id_at(applied.index + 1)
+            .is_some_and(|next| next.term == applied.term),
+    };
+    if !fits {
         durable(|done| wal.truncate_after(None, done)).await?;
     }
     durable(|done| wal.purge(applied, done)).await
 }
 
-/// Declares a log whole that has lost its end. The member then starts and votes with the entries that are left.
+/// Drops a damaged entry that no member can replace, and all later ones. The log has then lost its end.
+pub(crate) async fn give_up_from(wal: &Wal, index: u64) -> Result<(), Error> {
+    durable(|done| wal.begin_recovery(done)).await?;
+    durable(|done| wal.truncate_after(wal.id_at(index - 1), done)).await
+}
+
+/// Declares a log whole that has lost entries. The member then starts and votes with the entries before those.
 pub fn accept_loss(log: InspectedLog, applied: AppliedState) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
         log.check_state(&applied)?;
         let wal = open_log(log).await?;
         align_with_state(&wal, &applied).await?;
+        if let Some(index) = wal.first_missing_entry() {
+            give_up_from(&wal, index).await?;
+        }
         durable(|done| wal.end_recovery(done)).await
     })
 }

@@ -27,8 +27,12 @@ const MESSAGE_ENTRIES_MAX: u64 = 4096;
 const SEARCH_BYTES: usize = 4 << 20;
 
 /// Reads the whole log, off the runtime.
-pub(crate) async fn inspect_log(options: Options) -> Result<InspectedLog, Error> {
-    let inspected = runtime::spawn_blocking(move || InspectedLog::read(&options)).await;
+pub(crate) async fn inspect_log(options: Options, applied: AppliedState) -> Result<InspectedLog, Error> {
+    let inspected = runtime::spawn_blocking(move || {
+        let mut log = InspectedLog::read(&options)?;
+        log.skip_applied_damage(&applied).map(|()| log)
+    })
+    .await;
     inspected.map_err(|error| Error::Fatal(format!("read the log: {error}")))?
 }
 
@@ -83,9 +87,9 @@ fn config(options: &Options, is_recovering: bool) -> Result<Arc<Config>, Error> 
         heartbeat_interval: times.heartbeat,
         election_timeout_min: times.min,
         election_timeout_max: times.max,
-        // Snapshots are asked for by bytes of log, see `machine`.
+        // Snapshots are asked for by bytes of log, and followed by purges: see `purge`.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: options.catchup_entries,
+        max_in_snapshot_log_to_keep: u64::MAX,
         // A follower is sent the log for as long as the log reaches.
         replication_lag_threshold: u64::MAX >> 1,
         max_payload_entries: MESSAGE_ENTRIES_MAX,
@@ -256,7 +260,13 @@ pub(crate) async fn build(
     let config = config(options, is_recovering)?;
     let (marker, progress) = (parts.marker.clone(), parts.progress.clone());
     let adapter = MachineAdapter::new(parts).map_err(|e| Error::Fatal(format!("read the applied state: {e}")))?;
-    let store = LogStore::new(wal.clone(), marker.clone(), demand, context.published.clone());
+    let store = LogStore::new(
+        wal.clone(),
+        marker.clone(),
+        demand,
+        context.published.clone(),
+        options.timers.clone(),
+    );
     let raft = Raft::<Types, MachineAdapter>::new(options.node_id, config, Network(context), store, adapter)
         .await
         .map_err(|f| from_fatal(&f))?;

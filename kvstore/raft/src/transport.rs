@@ -54,6 +54,11 @@ pub trait Transport: Send + Sync + 'static {
     ) -> Result<Responses<pb::ForwardResponse>, TransportError>;
     async fn read_index(&self, to: u64, request: pb::ReadIndexRequest)
     -> Result<pb::ReadIndexResponse, TransportError>;
+
+    /// Asks for copies of what is damaged here. A transport without it repairs nothing.
+    async fn repair(&self, _to: u64, _request: pb::RepairRequest) -> Result<pb::RepairResponse, TransportError> {
+        nobody()
+    }
 }
 
 /// For a member that is alone and stays so: it reaches nobody.

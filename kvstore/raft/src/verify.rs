@@ -1,9 +1,10 @@
 //! Inspects the log of a member that is not running, and compares it with the state. Nothing here changes a file.
-use crate::{Error, Options, marker::Marker, start::check_against_machine};
+use crate::{Error, LocalSnapshots, Options, marker::Marker, start::check_against_machine};
 use keelson_mvcc::AppliedState;
 use keelson_wal::{EntryId, Inspection};
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// What is in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct LogReport {
     pub installing: bool,
     /// Whether the log has lost its end, which the member will get back from its group.
     pub recovering: bool,
+    /// Whether the log or the state is damaged in a way that the start repairs.
+    pub needs_repair: bool,
 }
 
 /// The entries that a member has lost with the end of its log.
@@ -32,10 +35,15 @@ pub struct LostEntries {
     pub last_kept: u64,
     /// The index of the last entry that the log is known to have had.
     pub last_written: u64,
+    /// The damage at which the readable part ends, if the files go on after it.
+    pub damage: Option<String>,
 }
 
 impl fmt::Display for LostEntries {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(damage) = &self.damage {
+            write!(formatter, "{damage}. So ")?;
+        }
         write!(formatter, "the log in {} has lost its end: ", self.directory.display())?;
         if self.last_written > self.last_kept {
             write!(
@@ -57,7 +65,8 @@ impl fmt::Display for LostEntries {
 /// A log that has been read and not changed. It keeps other processes out of the directory.
 pub struct InspectedLog {
     pub(crate) inspection: Inspection,
-    installing: Option<EntryId>,
+    pub(crate) installing: Option<EntryId>,
+    local_snapshots: Option<Arc<dyn LocalSnapshots>>,
     directory: PathBuf,
     node_id: u64,
 }
@@ -77,36 +86,62 @@ impl InspectedLog {
             inspection: Inspection::read(wal).map_err(|error| Error::Fatal(error.to_string()))?,
             installing: Marker::of(&options.dir).get()?,
             directory: options.dir.clone(),
+            local_snapshots: options.local_snapshots.clone(),
             node_id: options.node_id,
         })
     }
 
-    /// Returns what is missing if the log has lost its end.
+    /// Reads past damage in entries that the state holds. Call it before judging the log.
+    pub fn skip_applied_damage(&mut self, applied: &AppliedState) -> Result<(), Error> {
+        self.inspection
+            .skip_applied_damage(applied.index)
+            .map_err(|error| Error::Fatal(error.to_string()))
+    }
+
+    /// Describes the first damage before the end of the log.
+    pub fn damage(&self) -> Option<String> {
+        self.inspection.damage()
+    }
+
+    /// Returns the entry that a state must have applied for this log to continue it.
+    pub fn required_state_index(&self) -> u64 {
+        match self.installing {
+            // A restored directory has no log yet, which will begin after the restored state.
+            Some(restored) if self.inspection.segments() == 0 => restored.index,
+            _ => self.inspection.required_state_index(),
+        }
+    }
+
+    /// Returns what is missing if the log has lost its end, or if an entry is damaged that the state does not hold.
     pub fn lost_entries(&self, applied: &AppliedState) -> Option<LostEntries> {
+        let last = self.inspection.state().last.unwrap_or_default().index;
+        let damaged = self.inspection.first_damaged_entry_after(applied.index);
         Some(LostEntries {
-            last_written: self.inspection.lost_end()?.last_written.index,
-            last_kept: self
+            last_written: self
                 .inspection
-                .state()
-                .last
-                .unwrap_or_default()
-                .index
-                .max(applied.index),
+                .lost_end()
+                .map(|lost| lost.last_written.index)
+                .or(damaged.and(Some(last)))?,
+            last_kept: damaged.map_or(last.max(applied.index), |index| index - 1),
             directory: self.directory.clone(),
+            damage: self.damage(),
         })
     }
 
     /// Fails if the member must not start. `leaves_group` is set for [`crate::Start::ForceNew`].
     pub fn check(&self, applied: &AppliedState, leaves_group: bool) -> Result<LogReport, Error> {
-        self.check_state(applied)?;
-        let lost_end = self.inspection.lost_end();
-        let has_other_voters = lost_end
-            .iter()
-            .flat_map(|lost| &lost.voters)
-            .any(|id| *id != self.node_id);
-        if let Some(lost) = self.lost_entries(applied)
-            && (leaves_group || !has_other_voters)
-        {
+        let has_group = !leaves_group && self.inspection.voters().iter().any(|id| *id != self.node_id);
+        let required_index = self.required_state_index();
+        let lacks_state = applied.index < required_index;
+        let has_snapshot = || {
+            self.local_snapshots
+                .as_ref()
+                .is_some_and(|snapshots| snapshots.has_intact(required_index))
+        };
+        if !(lacks_state && (has_group || has_snapshot())) {
+            self.check_state(applied)?;
+        }
+        if !has_group && let Some(lost) = self.lost_entries(applied) {
             return Err(Error::Fatal(format!(
                 "{lost}. They may hold acknowledged writes. Put the files back, or restore this member from a snapshot, \
                  or start it once with --accept-log-loss to continue without them"
@@ -120,28 +155,25 @@ impl InspectedLog {
             segments: self.inspection.segments(),
             torn: self.inspection.is_torn(),
             installing: self.installing.is_some(),
-            recovering: lost_end.is_some(),
+            recovering: self.inspection.lost_end().is_some(),
+            needs_repair: lacks_state || self.damage().is_some(),
         })
     }
 
     /// Fails if the state and the log do not fit together for another reason than a lost end of the log.
     pub fn check_state(&self, applied: &AppliedState) -> Result<(), Error> {
         let mut log = self.inspection.state();
-        if self.inspection.lost_end().is_some() {
-            // The state may be ahead of what is left, and the last purge may be among what is lost.
+        let required_index = self.required_state_index();
+        log.purged = (required_index > 0).then_some(EntryId {
+            term: 0,
+            index: required_index,
+        });
+        // The state may be ahead of what is left.
+        if self.inspection.lost_end().is_some() || (log.first.is_none() && self.damage().is_some()) {
             log.last = Some(EntryId {
                 term: applied.term,
                 index: applied.index,
             });
-            if let Some(first @ 2..) = log.first {
-                log.purged = Some(EntryId {
-                    term: 0,
-                    index: first - 1,
-                });
-            }
-        } else if self.inspection.segments() == 0 {
-            // A restored directory has no log yet, which will begin after the restored state.
-            log.purged = self.installing;
         }
         check_against_machine(&log, applied, self.installing)
     }

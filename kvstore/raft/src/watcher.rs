@@ -29,6 +29,12 @@ pub(crate) struct Published {
     /// Up to where openraft has asked for entries to be applied, and a bell for its changes.
     pub committed: AtomicU64,
     pub more_committed: Notify,
+    /// This is notified when a read or a scrub has met damage in the log.
+    pub log_damaged: Notify,
+    /// Whether the next entry cannot be applied until a record is repaired.
+    pub is_apply_held: AtomicBool,
+    /// Whether the node is stopping, so that nothing waits for a repair any more.
+    pub is_stopping: AtomicBool,
     /// Changes under way that may add a voter. While there is one, reads are not local, whatever the watcher sees.
     growing: AtomicUsize,
     heard: Mutex<Option<Instant>>,
@@ -54,6 +60,9 @@ impl Published {
             reads_are_local: AtomicBool::new(false),
             committed: AtomicU64::new(0),
             more_committed: Notify::new(),
+            log_damaged: Notify::new(),
+            is_apply_held: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
             growing: AtomicUsize::new(0),
             heard: Mutex::new(None),
             found: Notify::new(),
@@ -71,6 +80,11 @@ impl Published {
             }
             first
         });
+    }
+
+    /// Returns whether the node has failed or is stopping.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire) || self.failed.borrow().is_some()
     }
 
     fn publish(&self, state: LeaderState) -> bool {
@@ -307,53 +321,6 @@ async fn follow_members(
             biased;
             () = stopped(&mut stop) => return,
             changed = applied.changed() => if changed.is_err() { return },
-        }
-    }
-}
-
-/// Asks for a snapshot, which is a flush and a purge of the log below it, whenever enough was applied since the last.
-pub(crate) async fn flush_when_wanted(
-    raft: RaftHandle,
-    context: Arc<Context>,
-    progress: Arc<Progress>,
-    mut stop: watch::Receiver<bool>,
-) {
-    let mut data = raft.data_metrics();
-    loop {
-        tokio::select! {
-            biased;
-            () = stopped(&mut stop) => return,
-            () = progress.flush_wanted.notified() => {}
-        }
-        let before = data.borrow_and_update().snapshot;
-        if raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-        let alone = progress.members.borrow().members.keys().eq([&context.node_id]);
-        if !alone {
-            continue;
-        }
-        // Nobody else wants what is below: no need to keep any of it.
-        let flushed = loop {
-            let snapshot = data.borrow_and_update().snapshot;
-            if snapshot > before {
-                break snapshot;
-            }
-            tokio::select! {
-                biased;
-                () = stopped(&mut stop) => return,
-                changed = data.changed() => if changed.is_err() { return },
-                // Nothing may have been applied since: then there is no newer one to wait for.
-                () = progress.flush_wanted.notified() => {
-                    progress.flush_wanted.notify_one();
-                    break None;
-                }
-            }
-        };
-        if let Some(flushed) = flushed
-            && raft.trigger().purge_log(flushed.index).await.is_err()
-        {
-            return;
         }
     }
 }

@@ -51,6 +51,7 @@ pub struct Core {
     pub progress_interval: Duration,
     /// Room for snapshots that clients take.
     pub snapshots: Arc<tokio::sync::Semaphore>,
+    pub snapshot_list: Arc<crate::archive::SnapshotList>,
     /// Rung after each compaction.
     pub compacted: Arc<Notify>,
     /// The last compaction that is physically finished.
@@ -132,6 +133,7 @@ impl Core {
             self.raise_nospace().await;
             return Err(status::no_space());
         }
+        self.check_needed_records(&command).await?;
         let (_, answer) = self.log.propose(encoded).await.map_err(|e| status::raft(&e))?;
         answer.map_err(status::refused)
     }
@@ -250,7 +252,7 @@ impl Core {
         if physical {
             let mut trimmed = self.trimmed.subscribe();
             trimmed
-                .wait_for(|done| *done >= revision || self.store.damage().is_some())
+                .wait_for(|done| *done >= revision || self.repair_obstacle().is_some())
                 .await
                 .map_err(|_| status::stopped())?;
             if let Some(damage) = self.store.damage().filter(|_| self.store.trimmed() < revision) {
@@ -310,6 +312,7 @@ impl Core {
                 .into_iter()
                 .chain(alarms)
                 .chain(self.public_damage_summary().map(str::to_owned))
+                .chain(self.metrics.stalls.check().err())
                 .collect(),
             db_size_in_use: bytes(live),
             is_learner: self.log.is_learner(),

@@ -2,17 +2,21 @@
 //!
 //! The store and the log record the damage that any operation meets. The scrub makes sure that some operation meets it:
 //! it reads all files after the start and then daily. `/readyz`, the metrics, `Status` and [`crate::Kv::damage`] all
-//! call [`Core::damage`].
+//! call [`Core::damage`]. `keelson-raft` repairs what is found.
 
 use crate::core::Core;
 use crate::identity::{self, Identity};
+use crate::status;
+use crate::threads::aside_if;
 use keelson_metrics::{Counter, Gauge};
+use keelson_mvcc::{Command, txn};
 use keelson_raft::runtime;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 
 /// The first scrub waits this long, so that it does not compete with the start.
 const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(1);
@@ -24,7 +28,6 @@ const STEP_BYTES: usize = 128 << 10;
 const STEP_REST: Duration = Duration::from_millis(4);
 /// A row or frame counts as this many bytes more than it has, since small ones cost processor time too.
 const ITEM_OVERHEAD_BYTES: usize = 64;
-const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the scrubs have done since the start.
 #[derive(Default)]
@@ -39,6 +42,32 @@ impl Core {
     /// Describes the damage that is known in this member's files. The text names paths, and may quote keys.
     pub fn damage(&self) -> Option<String> {
         self.store.damage().or_else(|| self.log.node()?.log_damage())
+    }
+
+    /// Says why the damage has not been repaired, once an attempt has failed.
+    pub fn repair_obstacle(&self) -> Option<String> {
+        self.log.node()?.repair_obstacle()
+    }
+
+    /// Returns the number of repairs since the start.
+    pub fn completed_repairs(&self) -> u64 {
+        self.log.node().map_or(0, keelson_raft::Node::completed_repairs)
+    }
+
+    /// Refuses a command whose effect depends on a damaged record. Once it is logged, no later write is applied until the
+    /// record is repaired, and a member alone may have no copy.
+    pub async fn check_needed_records(&self, command: &Command) -> Result<(), Status> {
+        let reads = txn::records_needed_by(command);
+        if reads.is_empty() || (!self.log.decides_alone() && self.store.damage().is_none()) {
+            return Ok(());
+        }
+        let store = self.store.clone();
+        let is_long = reads.iter().any(|read| !read.range_end.is_empty());
+        aside_if(is_long, move || {
+            reads.iter().try_for_each(|read| store.range(read).map(drop))
+        })
+        .await?
+        .map_err(status::read)
     }
 
     /// Returns whether the log has lost its end, and the member has not got it back from its group yet.
@@ -76,7 +105,6 @@ pub async fn scrub_regularly(core: Arc<Core>, identity: Identity, data_dir: Path
                 SCRUB_RETRY
             }
         };
-        stop.run_until_cancelled(purge_damaged_log(&core)).await;
     }
 }
 
@@ -94,22 +122,22 @@ fn scrub(core: &Core, identity: &Identity, data_dir: &Path, stop: &CancellationT
         }
         ControlFlow::Continue(())
     };
+    // A repair begins at once, and may be over before the scrub.
+    let repairs_before = core.completed_repairs();
+    let has_found_damage = || core.damage().is_some() || core.completed_repairs() > repairs_before;
     if let Err(error) = core.store.scrub(&mut pace)
-        && core.store.damage().is_none()
+        && !has_found_damage()
     {
         return Err(error.to_string());
     }
     if let Some(node) = core.log.node() {
         node.scrub_log(&mut pace).map_err(|error| error.to_string())?;
     }
-    let is_identity_intact = Identity::load(data_dir).is_ok_and(|stored| stored.as_ref() == Some(identity));
-    let damage = core.damage();
-    if damage.is_some() || !is_identity_intact {
+    let is_identity_intact = Identity::read_file(data_dir).is_ok_and(|stored| stored.as_ref() == Some(identity));
+    if has_found_damage() || !is_identity_intact {
         core.scrubs.found_damage.inc();
     }
-    if let Some(damage) = damage {
-        tracing::error!(damage, "the scrub has found damage");
-    } else if !is_identity_intact {
+    if !is_identity_intact {
         tracing::error!(
             file = identity::FILE,
             "the scrub has found damage, and writes the file again"
@@ -119,19 +147,4 @@ fn scrub(core: &Core, identity: &Identity, data_dir: &Path, stop: &CancellationT
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     core.scrubs.last_finished.set(now.as_secs().cast_signed());
     Ok(())
-}
-
-/// Removes damaged segments from the log. Their entries are not needed once an intact state holds them.
-async fn purge_damaged_log(core: &Core) {
-    let Some(node) = core.log.node().filter(|node| node.log_damage().is_some()) else {
-        return;
-    };
-    while node.log_damage().is_some() {
-        // The log may be the only copy of what a damaged table held. A failure of Raft ends the member by itself.
-        if core.store.damage().is_some() || node.purge_damaged_log().await.is_err() {
-            return;
-        }
-        tokio::time::sleep(PURGE_INTERVAL).await;
-    }
-    tracing::warn!("set the damaged log segments aside; the state holds all of their entries");
 }

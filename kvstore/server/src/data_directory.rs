@@ -6,7 +6,7 @@
 use crate::identity::Identity;
 use crate::{Ended, Error, Options};
 use keelson_mvcc::{CACHE_BYTES_DEFAULT, InspectedStore, Store};
-use keelson_raft::InspectedLog;
+use keelson_raft::{InspectedLog, LogReport};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,11 +18,19 @@ pub fn log_options(identity: &Identity, data_dir: &Path, wal_dir: Option<&Path>)
     let directory = wal_dir.map_or_else(|| data_dir.join("log"), Path::to_owned);
     let mut options = keelson_raft::Options::new(identity.member_id, identity.cluster_id, directory);
     options.end_mark = Some(data_dir.join(END_MARK_FILE));
+    options.local_snapshots = Some(crate::archive::SnapshotList::of(data_dir));
     options
 }
 
-/// Inspects the log and the state, and opens the state if the member may start. It blocks.
-pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(InspectedLog, Arc<Store>), Error> {
+/// The unchanged files of a member that may start.
+pub struct Inspected {
+    log: InspectedLog,
+    store: InspectedStore,
+    pub report: LogReport,
+}
+
+/// Inspects the log and the state, and fails if the member must not start. It blocks.
+pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspected, Error> {
     let log_failed = |error| Error::Start(format!("start the log: {error}"));
     let state = keelson_mvcc::Options {
         path: options.data_dir.join("state"),
@@ -33,14 +41,15 @@ pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(Inspecte
         },
     };
     // The log comes first, because its lock keeps other processes away from the state too.
-    let log = InspectedLog::read(raft).map_err(log_failed)?;
-    let store = InspectedStore::read(&state).map_err(|error| {
+    let mut log = InspectedLog::read(raft).map_err(log_failed)?;
+    let store_failed = |error: &str| {
         Error::Start(format!(
             "open the store in {}: {error}. If its files are damaged, put them back, or restore this member from a \
              snapshot, or remove it from its cluster and add it again",
             state.path.display()
         ))
-    })?;
+    };
+    let mut store = InspectedStore::read(&state).map_err(|error| store_failed(&error.0))?;
     if !options.force_new_cluster && store.was_removed(raft.node_id) {
         return Err(Error::Removed(format!(
             "{}: {:x} cannot come back. Empty {} and add it again as a new member",
@@ -49,11 +58,36 @@ pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(Inspecte
             options.data_dir.display()
         )));
     }
-    log.check(&store.applied_state(), options.force_new_cluster)
-        .map_err(log_failed)?;
+    let applied = store.applied_state();
+    log.skip_applied_damage(&applied).map_err(log_failed)?;
+    let report = log
+        .check(&applied, options.force_new_cluster)
+        .map_err(|error| store.damage().map_or_else(|| log_failed(error), store_failed))?;
+    // Without any log, nothing says what a damaged state has held.
+    if let Some(damage) = store.damage()
+        && report.last.is_none()
+        && !report.recovering
+        && !report.needs_repair
+    {
+        return Err(store_failed(damage));
+    }
+    if applied.index < log.required_state_index() {
+        store.reject();
+    }
+    Ok(Inspected { log, store, report })
+}
 
-    keelson_raft::make_dir(&state.path)
-        .map_err(|error| Error::Start(format!("create {}: {error}", state.path.display())))?;
+/// Opens the state if the member may start. A state that does not open is set aside, and Raft refills it. It blocks.
+pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(InspectedLog, Arc<Store>), Error> {
+    let Inspected { log, store, .. } = inspect(options, raft)?;
+    if let Some(damage) = store.damage() {
+        tracing::error!(
+            damage,
+            "the state does not open, and is set aside and rebuilt; check the disk"
+        );
+    }
+    let path = options.data_dir.join("state");
+    keelson_raft::make_dir(&path).map_err(|error| Error::Start(format!("create {}: {error}", path.display())))?;
     let store = store
         .open()
         .map_err(|error| Error::Start(format!("open the store: {error}")))?;

@@ -45,7 +45,30 @@ fn context(what: &str, path: &Path, e: impl std::fmt::Display) -> Error {
 
 impl Identity {
     /// `None`: this folder is nobody's yet.
+    /// If the file is damaged, the ids come from the log, whose copies have checksums. The scrub then rewrites the file.
     pub fn load(data_dir: &Path) -> Result<Option<Identity>, Error> {
+        let owner = keelson_raft::owner_of(
+            &data_dir.join("log"),
+            &data_dir.join(crate::data_directory::END_MARK_FILE),
+        );
+        let stored = Identity::read_file(data_dir);
+        let agrees = |identity: &Identity| owner == Some((identity.cluster_id, identity.member_id));
+        match owner {
+            Some((cluster_id, member_id))
+                if !stored.as_ref().is_ok_and(|stored| stored.as_ref().is_none_or(agrees)) =>
+            {
+                Ok(Some(Identity {
+                    member_id,
+                    cluster_id,
+                    beginning: Beginning::Join,
+                }))
+            }
+            _ => stored,
+        }
+    }
+
+    /// Reads the file as it is.
+    pub fn read_file(data_dir: &Path) -> Result<Option<Identity>, Error> {
         let path = data_dir.join(FILE);
         match std::fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
@@ -58,6 +81,9 @@ impl Identity {
 
     /// Gives the directory to a new member. The end mark of an earlier member with the same ids is removed.
     pub fn store(&self, data_dir: &Path) -> Result<(), Error> {
+        crate::archive::SnapshotList::of(data_dir)
+            .forget()
+            .map_err(|error| context("remove the list of snapshots in", data_dir, error))?;
         let end_mark = data_dir.join(crate::data_directory::END_MARK_FILE);
         match std::fs::remove_file(&end_mark) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(context("remove", &end_mark, error)),

@@ -98,11 +98,28 @@ impl Kv {
         self.core.upgrade()?.damage()
     }
 
-    /// Returns whether this member's log is damaged or has lost its end, and the member is repairing that by itself.
-    pub fn is_repairing_log(&self) -> bool {
+    /// Returns whether a file is damaged or the log has lost its end, which the member is trying to repair.
+    pub fn is_repairing(&self) -> bool {
         self.core
             .upgrade()
-            .is_some_and(|core| core.store.damage().is_none() && core.public_damage_summary().is_some())
+            .is_some_and(|core| core.public_damage_summary().is_some())
+    }
+
+    /// Says why the damage has not been repaired, once an attempt has failed. The text may quote keys.
+    pub fn repair_obstacle(&self) -> Option<String> {
+        self.core.upgrade()?.repair_obstacle()
+    }
+
+    /// Describes the stall of this member's disk, while that makes it not ready.
+    pub fn disk_stall(&self) -> Option<String> {
+        self.core.upgrade()?.metrics.stalls.check().err()
+    }
+
+    /// Names the directory in which the embedder keeps this member's snapshots, from which damage is then repaired.
+    pub fn set_snapshot_directory(&self, directory: std::path::PathBuf) {
+        if let Some(core) = self.core.upgrade() {
+            *core.snapshot_list.directory.lock() = Some(directory);
+        }
     }
 
     /// One watch stream, as the Watch RPC: requests in, responses out. It ends when the receiver is dropped.

@@ -55,6 +55,7 @@ mod range;
 mod requests;
 mod server;
 mod slow;
+mod stall;
 mod status;
 mod threads;
 mod trace;

@@ -116,12 +116,16 @@ impl Server {
         let (identity, is_new) = bootstrap::identity(&options).await?;
         // Taken first, so that a port in use is told before anything is opened.
         let listeners = Bound::open_all(&options.clients).await?;
-        let peer_ports = peer::open(&options.peers).await?;
+        let mut peer_ports = peer::open(&options.peers).await?;
         if is_new {
             // Only now: a start that fails on a port in use may be tried again with other flags.
             identity.store(&options.data_dir)?;
         }
         let metrics = Arc::new(Metrics::new(options.extensive_metrics).map_err(Error::Start)?);
+        metrics
+            .stalls
+            .start_logging()
+            .map_err(|error| start_error("watch the disk", error))?;
         let mut raft = raft_options(&options, &identity);
         raft.disk = Some(metrics.log_disk(options.unsafe_no_fsync));
         raft.applies_apart = threads.is_split();
@@ -166,11 +170,19 @@ impl Server {
             compacted: compacted.clone(),
             slow: slow_applies(&options, &metrics),
         });
-        let starting = threads
-            .raft
-            .spawn(Node::start_inspected(raft, log, start, machine, members.clone()).boxed());
-        let node = AbortOnDropHandle::new(starting)
-            .await
+        let (repair_sender, mut repair_begun) = tokio::sync::mpsc::channel(1);
+        raft.on_repair_at_start = Some(Arc::new(move |handler| drop(repair_sender.try_send(handler))));
+        let starting = Node::start_inspected(raft, log, start, machine, members.clone());
+        let mut starting = AbortOnDropHandle::new(threads.raft.spawn(starting.boxed()));
+        let started = tokio::select! {
+            started = &mut starting => started,
+            Some(handler) = repair_begun.recv() => {
+                let started = peer::serve_repairs(peer_ports, &options.peers, handler, &members, starting).await;
+                peer_ports = peer::open(&options.peers).await?;
+                started
+            }
+        };
+        let node = started
             .map_err(|e| start_error("start the log", e))?
             .map_err(|e| start_error("start the log", e))?;
         let handler = node.peer_handler();
@@ -256,6 +268,7 @@ impl Server {
             client_urls: OnceLock::new(),
             progress_interval: options.progress_interval,
             snapshots: crate::archive::room(),
+            snapshot_list: crate::archive::SnapshotList::of(&options.data_dir),
             compacted,
             failure: watch::Sender::new(None),
             scrubs: damage::ScrubMetrics::default(),

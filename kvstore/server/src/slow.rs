@@ -125,6 +125,10 @@ impl StateMachine for WatchedStore {
         self.watched(entries, Store::apply_briefly)
     }
 
+    fn store(&self) -> Option<Arc<Store>> {
+        Some(self.store.clone())
+    }
+
     fn durable_index(&self) -> Result<u64, StorageError> {
         self.store.durable_index()
     }

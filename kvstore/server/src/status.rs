@@ -166,7 +166,9 @@ pub fn unexpected_reply() -> Status {
 }
 
 pub fn storage(error: &StorageError) -> Status {
-    tracing::error!(%error, "reading the store failed");
+    // Clients retry a watch at once.
+    static LOGGED: std::sync::LazyLock<keelson_net::EverySecond<()>> = std::sync::LazyLock::new(Default::default);
+    LOGGED.get(|| tracing::error!(%error, "reading the store failed"));
     etcd(Code::Internal, "storage failed")
 }
 

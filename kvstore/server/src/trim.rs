@@ -11,6 +11,8 @@ use tokio_util::sync::CancellationToken;
 const RESTS: u32 = 3;
 /// How long to wait for readers at revisions that the compaction would take.
 const READER_WAIT: Duration = Duration::from_millis(100);
+/// How often a compaction that has met damage looks whether that is repaired.
+const REPAIR_WAIT: Duration = Duration::from_secs(1);
 
 fn ms(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1000.0
@@ -41,7 +43,7 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
     loop {
         let mut slices = 0u64;
         let begun = Instant::now();
-        // Deletions would make RocksDB rewrite a damaged table, after which it takes no writes.
+        let repairs_before = core.completed_repairs();
         while core.store.trim_pending() && core.store.damage().is_none() && !stop.is_cancelled() {
             let (trimmer, stopped) = (core.clone(), stop.clone());
             let pass = runtime::spawn_aside("compaction", move || pass(&trimmer, &stopped));
@@ -54,7 +56,7 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
                     }
                 }
                 Ok(Ok((more, _))) => slices += more,
-                Ok(Err(error)) if core.store.damage().is_some() => {
+                Ok(Err(error)) if core.store.damage().is_some() || core.completed_repairs() > repairs_before => {
                     tracing::error!(%error, "the compaction has met damage, and is suspended");
                     slices = 0;
                 }
@@ -81,6 +83,7 @@ pub async fn run(core: Arc<Core>, stop: CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => return,
             () = core.compacted.notified() => {}
+            () = tokio::time::sleep(REPAIR_WAIT), if core.store.trim_pending() => {}
         }
     }
 }

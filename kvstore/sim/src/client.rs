@@ -217,12 +217,15 @@ async fn read(cluster: &Cluster, member: u64) {
         if confirm {
             node.read_index().await?;
         }
-        Ok::<_, Error>(store.range(&asked))
+        Ok::<_, Error>((store.range(&asked), store.damage().is_some()))
     });
-    let Some(Ok(answer)) = answer.await else { return };
+    let Some(Ok((answer, is_damaged))) = answer.await else {
+        return;
+    };
     let answer = match answer {
         Ok(answer) => Ok(answer),
         Err(ReadError::Refused(error)) => Err(error),
+        Err(ReadError::Storage(_)) if is_damaged => return,
         Err(ReadError::Storage(error)) => {
             cluster.executor.fail(format!("a read at member {member}: {error}"));
             return;
@@ -256,6 +259,7 @@ pub async fn watch(cluster: Rc<Cluster>, stop: Rc<std::cell::Cell<bool>>) {
                 cluster.history.lock().watched(&store, &range, from, &caught);
                 from = caught.next;
             }
+            Err(ReadError::Storage(_)) if store.damage().is_some() => {}
             Err(ReadError::Refused(Refused::Compacted)) => {
                 let mut history = cluster.history.lock();
                 if from >= store.compacted() || from >= history.model.compacted {

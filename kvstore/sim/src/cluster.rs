@@ -50,8 +50,8 @@ struct Place {
     life: Option<Life>,
     /// Its disk was told to fail, so it may.
     may_fail: bool,
-    /// A bit of its log was flipped, so it may refuse to start.
-    flipped: bool,
+    /// The life during or after which its files were damaged, until it has repaired them.
+    damaged_in_life: Option<u64>,
 }
 
 pub struct Cluster {
@@ -126,7 +126,7 @@ impl Cluster {
             drift_ppm,
             life: None,
             may_fail: false,
-            flipped: false,
+            damaged_in_life: None,
         };
         self.places.borrow_mut().insert(id, place);
     }
@@ -255,6 +255,8 @@ impl Cluster {
         let lie = match self.options.bug {
             Bug::AckBeforeSync => Lie::NoSync,
             Bug::VoteNotDurable => Lie::NoVotes,
+            Bug::MarkBeforeSync => Lie::EarlyMark,
+            Bug::StalledLeaderStays => Lie::NoLatency,
             _ => Lie::None,
         };
         let disk = SimDisk::new(salt, lie);
@@ -274,6 +276,13 @@ impl Cluster {
         options.disk = Some(disk.clone());
         options.applies_apart = self.options.applies_apart;
         options.member = member(id);
+        let network = self.network.clone();
+        options.on_repair_at_start = Some(Arc::new(move |handler| network.connect(id, owner, handler)));
+        let forgets_loss = match self.options.bug {
+            Bug::RecoveringMemberVotes => true,
+            Bug::RestartForgetsRecovering => place.damaged_in_life != Some(place.lives - 1),
+            _ => false,
+        };
         let start = place.start.clone();
         place.life = Some(Life {
             owner,
@@ -290,8 +299,10 @@ impl Cluster {
         self.executor.spawn(owner, keep_house(self.executor.clone(), id, store));
         let cluster = self.clone();
         self.executor.spawn(owner, async move {
-            if cluster.options.bug == Bug::RecoveringMemberVotes
+            if forgets_loss
                 && let Ok(log) = keelson_raft::InspectedLog::read(&options)
+                && log.damage().is_none()
+                && log.check_state(&machine.applied_state()).is_ok()
                 && log.lost_entries(&machine.applied_state()).is_some()
                 && let Err(error) = keelson_raft::accept_loss(log, machine.applied_state()).await
             {
@@ -324,8 +335,9 @@ impl Cluster {
         self.executor.note(format!("member {id} ended: {error}"));
         let mut places = self.places.borrow_mut();
         let Some(place) = places.get_mut(&id) else { return };
-        let refused = place.flipped && matches!(&error, Error::Fatal(why) if why.contains("is damaged at offset"));
-        let allowed = place.may_fail || refused || error == Error::Removed;
+        let needs_restart =
+            place.damaged_in_life.is_some() && error.to_string().contains("has replaced the damaged one");
+        let allowed = place.may_fail || needs_restart || error == Error::Removed;
         if let Some(life) = place.life.as_mut().filter(|l| l.owner == owner) {
             life.failed = Some(error.clone());
         }
@@ -335,33 +347,26 @@ impl Cluster {
         }
     }
 
-    /// Flips a bit of the log of a member that is down, where no torn write can be. False: there is no such place.
-    pub fn flip_bit(&self, id: u64) -> io::Result<bool> {
-        let mut places = self.places.borrow_mut();
-        let Some(place) = places.get_mut(&id).filter(|p| p.life.is_none()) else {
-            return Ok(false);
-        };
-        let mut segments = segments(&place.dir)?;
-        segments.pop();
-        let mut rng = self.executor.rng.borrow_mut();
-        let Some(path) = rng.pick(&segments) else {
-            return Ok(false);
-        };
-        let mut bytes = std::fs::read(path)?;
-        let (at, bit) = (rng.index(bytes.len()), rng.below(8));
-        if let Some(byte) = bytes.get_mut(at) {
-            *byte ^= 1 << bit;
+    /// Records that a member's files are being damaged, and lets `damage` change the disk of its state.
+    pub fn damage(&self, id: u64, damage: impl FnOnce(&mut MemoryDisk)) {
+        if let Some(place) = self.places.borrow_mut().get_mut(&id) {
+            place.damaged_in_life = Some(place.lives);
+            damage(&mut place.state);
         }
-        std::fs::write(path, bytes)?;
-        place.flipped = true;
-        Ok(true)
     }
 
-    /// The member that has found its log damaged: an operator has to replace it.
-    pub fn damaged(&self) -> Option<u64> {
-        let places = self.places.borrow();
-        let damaged = |p: &Place| p.flipped && p.life.as_ref().is_some_and(|l| l.failed.is_some());
-        places.iter().find(|(_, p)| damaged(p)).map(|(id, _)| *id)
+    /// Returns whether a member has repaired all damage, including what it has not found yet.
+    pub fn is_whole(&self, id: u64) -> bool {
+        let is_log_whole = self
+            .node(id)
+            .is_some_and(|node| !node.is_recovering() && node.log_damage().is_none());
+        let is_state_whole = self.store(id).is_some_and(|store| store.damage().is_none());
+        let mut places = self.places.borrow_mut();
+        let Some(place) = places.get_mut(&id) else { return true };
+        place
+            .damaged_in_life
+            .take_if(|_| is_log_whole && is_state_whole && !place.state.is_spoiled());
+        place.damaged_in_life.is_none()
     }
 
     /// Power off, at once.
@@ -389,7 +394,7 @@ async fn write_log(executor: Rc<Executor>, disk: Arc<SimDisk>) {
         disk.work().await;
         loop {
             let delay = executor.rng.borrow_mut().below(disk.delay_max_ns());
-            runtime::sleep(Duration::from_nanos(delay)).await;
+            disk.wait(Duration::from_nanos(delay)).await;
             match disk.step() {
                 Step::Wrote => {}
                 Step::Idle | Step::Ended => break,
@@ -414,19 +419,23 @@ async fn note_leader(history: Arc<Mutex<History>>, id: u64, node: Node<Machine>)
     }
 }
 
-/// Flushes at odd times, and the physical part of compactions.
+/// Flushes and scrubs at odd times, and the physical part of compactions.
 async fn keep_house(executor: Rc<Executor>, id: u64, store: Arc<Store>) {
     loop {
         let pause = executor.rng.borrow_mut().between(5, 400);
         runtime::sleep(Duration::from_millis(pause)).await;
         let done = if executor.rng.borrow_mut().chance(1, 5) {
-            store.flush()
+            store
+                .flush()
+                .and_then(|()| store.scrub(&mut |_| std::ops::ControlFlow::Continue(())))
         } else {
             store
                 .trim_slice()
                 .map(|slice| debug_assert!(slice != Slice::Waiting || store.trim_pending()))
         };
-        if let Err(e) = done {
+        if let Err(e) = done
+            && store.damage().is_none()
+        {
             executor.fail(format!("member {id}: {e}"));
             return;
         }

@@ -3,13 +3,15 @@
 //! The log's writer runs in steps of this disk ([`SimDisk::work`]), late as the seed says. Writes go to the files at
 //! once, so that the log reads them back, and are remembered until a sync; a crash takes them back sector by sector.
 
-use keelson_wal::{Disk, InlineWriter, Step};
+use keelson_raft::runtime::{self, Instant};
+use keelson_wal::{Disk, DiskLatency, InlineWriter, Step};
 use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::rng::Rng;
@@ -28,6 +30,10 @@ pub enum Lie {
     NoSync,
     /// Votes are not durable until something else is written.
     NoVotes,
+    /// The last batch before a power failure gets its end mark, but not its sync.
+    EarlyMark,
+    /// The disk reports no latency.
+    NoLatency,
 }
 
 struct Unsynced {
@@ -42,6 +48,11 @@ struct Unsynced {
 struct State {
     writer: Option<InlineWriter>,
     unsynced: Vec<Unsynced>,
+    /// When the batch that is being written began.
+    began: Option<Instant>,
+    last_sync: Duration,
+    /// Each batch takes this much longer.
+    stall: Duration,
 }
 
 /// One member's disk, for one life of it.
@@ -93,6 +104,32 @@ impl SimDisk {
         self.work.notified().await;
     }
 
+    /// Makes every batch take at least this long, including the one under way.
+    pub fn set_stall(&self, stall: Duration) {
+        self.state.lock().stall = stall;
+    }
+
+    /// Ends a stall, unless another one has taken its place.
+    pub fn end_stall(&self, stall: Duration) {
+        let mut state = self.state.lock();
+        if state.stall == stall {
+            state.stall = Duration::ZERO;
+        }
+    }
+
+    /// Lets the time of one batch pass.
+    pub async fn wait(&self, delay: Duration) {
+        let began = Instant::now();
+        self.state.lock().began = Some(began);
+        runtime::sleep(delay).await;
+        while began.elapsed() < self.state.lock().stall {
+            runtime::sleep(Duration::from_millis(20)).await;
+        }
+        let mut state = self.state.lock();
+        state.began = None;
+        state.last_sync = began.elapsed();
+    }
+
     /// Writes one batch, if there is one.
     pub fn step(&self) -> Step {
         // Not under the lock: the writer calls back into this disk.
@@ -120,7 +157,7 @@ impl SimDisk {
         let mut state = self.state.lock();
         state.writer = None;
         while let Some(write) = state.unsynced.pop() {
-            let lost = self.lie != Lie::None;
+            let lost = matches!(self.lie, Lie::NoSync | Lie::NoVotes | Lie::EarlyMark);
             // All, nothing, or some sectors of it.
             let kind = rng.below(3);
             let mut at = 0;
@@ -187,6 +224,9 @@ impl Disk for SimDisk {
 
     fn sync(&self, file: &File) -> io::Result<()> {
         if self.dying.load(Ordering::Relaxed) {
+            if self.lie == Lie::EarlyMark {
+                return Ok(());
+            }
             return Err(io::Error::other("the power is gone"));
         }
         if self.fail_sync.swap(false, Ordering::Relaxed) {
@@ -206,11 +246,23 @@ impl Disk for SimDisk {
 
     fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
         // With a mark, the member would notice the lie, and the simulator's own checks would not be tested.
-        if self.lie != Lie::None {
+        if matches!(self.lie, Lie::NoSync | Lie::NoVotes) {
             return Ok(());
+        }
+        if self.lie == Lie::EarlyMark {
+            return file.write_all_at(bytes, 0);
         }
         self.write_at(file, bytes, 0)?;
         if sync { self.sync(file) } else { Ok(()) }
+    }
+
+    fn latency(&self) -> DiskLatency {
+        let state = self.state.lock();
+        let began = state.began.filter(|_| self.lie != Lie::NoLatency);
+        DiskLatency {
+            pending: began.map(|began| began.elapsed()).unwrap_or_default(),
+            last_sync: state.last_sync,
+        }
     }
 
     fn random(&self) -> u32 {

@@ -14,7 +14,7 @@ const MEMBERS_MAX: usize = 5;
 
 /// Breaks things until `stop`.
 pub async fn run(cluster: Rc<Cluster>, stop: Rc<Cell<bool>>) {
-    let (mut next_id, mut flipped) = (cluster.options.members + 1, false);
+    let mut next_id = cluster.options.members + 1;
     if cluster.options.voters_die_permille > 0 {
         let (cluster, stop) = (cluster.clone(), stop.clone());
         cluster.executor.clone().spawn(WORLD, bury_voters(cluster, stop));
@@ -40,14 +40,13 @@ pub async fn run(cluster: Rc<Cluster>, stop: Rc<Cell<bool>>) {
             12 => clocks(&cluster),
             13 => disks(&cluster),
             14 | 18 => transfer(&cluster),
-            // After a flip nobody else is taken out: the group may already be one short for good.
-            15 if cluster.options.members > 1 && !flipped => {
+            // A member that is removed could hold the last copy of something.
+            15 if cluster.options.members > 1 && cluster.ids().iter().all(|id| cluster.is_whole(*id)) => {
                 change(&cluster, next_id);
                 next_id += 1;
             }
-            16 | 19 | 20 if cluster.options.cuts_logs => crate::log_cuts::cut_logs(&cluster),
-            // One a seed: a group of three cannot lose two, and one of two cannot lose one.
-            16 if !flipped && can_lose_one(&cluster) => flipped = flip(&cluster),
+            16 | 19 | 20 if cluster.options.damages_files => crate::damage::damage_several(&cluster),
+            21 if cluster.options.damages_files => crate::stalls::stall_several(&cluster),
             17 => stop_one(&cluster, stop.clone()),
             _ => start_one(&cluster),
         }
@@ -67,41 +66,11 @@ async fn bury_voters(cluster: Rc<Cluster>, stop: Rc<Cell<bool>>) {
     }
 }
 
-/// Three vote at least, and no change that is still in doubt can make them fewer.
-fn can_lose_one(cluster: &Cluster) -> bool {
-    let node = cluster.leader().and_then(|leader| cluster.node(leader));
-    let voters = node.map_or(0, |n| n.members().members.values().filter(|m| m.votes).count());
-    cluster.options.members > 2 && voters > 2 && cluster.open_changes.get() == 0
-}
-
-/// As whoever supervises the processes does.
-fn restart_failed(cluster: &Rc<Cluster>) {
-    let damaged = cluster.damaged();
+/// Ends the members that have failed, as whoever supervises the processes does.
+pub fn restart_failed(cluster: &Rc<Cluster>) {
     for id in cluster.failed() {
-        if Some(id) == damaged {
-            replace(cluster, id);
-        } else {
-            cluster.crash(id);
-        }
+        cluster.crash(id);
     }
-}
-
-/// A member whose log is damaged is taken out of the group, as its message says.
-pub fn replace(cluster: &Rc<Cluster>, id: u64) {
-    let Some(leader) = cluster.leader() else { return };
-    let cluster = cluster.clone();
-    cluster.executor.clone().spawn(WORLD, async move {
-        let done = cluster
-            .on(leader, |node, _| async move { node.remove_member(id).await })
-            .await;
-        cluster
-            .executor
-            .note(format!("member {id}, damaged, is removed: {done:?}"));
-        if matches!(done, Some(Ok(()) | Err(keelson_raft::Error::NotMember(_)))) {
-            cluster.history.lock().counts.damaged += 1;
-            cluster.remove_place(id);
-        }
-    });
 }
 
 /// SIGTERM and a start some time later.
@@ -125,27 +94,6 @@ fn stop_one(cluster: &Rc<Cluster>, calm: Rc<Cell<bool>>) {
             }
         }
     });
-}
-
-/// A bit of what a member has on disk changes while it is down.
-fn flip(cluster: &Rc<Cluster>) -> bool {
-    let Some(id) = pick(cluster, &cluster.ids()) else {
-        return false;
-    };
-    cluster.crash(id);
-    match cluster.flip_bit(id) {
-        Ok(flipped) => {
-            if flipped {
-                cluster.executor.note(format!("a bit of the log of member {id} flips"));
-            }
-            cluster.start(id);
-            flipped
-        }
-        Err(e) => {
-            cluster.executor.fail(format!("flip a bit of member {id}: {e}"));
-            true
-        }
-    }
 }
 
 fn pick(cluster: &Cluster, from: &[u64]) -> Option<u64> {

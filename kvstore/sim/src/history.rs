@@ -52,11 +52,13 @@ pub struct Counts {
     pub installs: u64,
     pub crashes: u64,
     pub changes: u64,
-    /// Members that were replaced because their log was found damaged, and members that were stopped in order.
-    pub damaged: u64,
+    /// Members that were stopped in order.
     pub stopped: u64,
     /// Logs whose end was truncated, zeroed or deleted.
     pub log_cuts: u64,
+    pub flipped_bits: u64,
+    pub spoiled_rows: u64,
+    pub lost_states: u64,
 }
 
 fn fail(why: String) {
@@ -81,8 +83,8 @@ impl History {
         self.applied.len() as u64
     }
 
-    /// A member applied an entry and answered.
-    pub fn applied(&mut self, member: u64, entry: &LogEntry, response: &Response) {
+    /// A member applied an entry. There is no response if that needed a damaged record.
+    pub fn applied(&mut self, member: u64, entry: &LogEntry, response: Option<&Response>) {
         let at = entry.index.saturating_sub(1) as usize;
         if let Some(before) = self.applied.get(at) {
             if before.term != entry.term || before.command != entry.command {
@@ -90,7 +92,7 @@ impl History {
                     "member {member} applied another entry at {} than others: term {} where it was {}",
                     entry.index, entry.term, before.term
                 ));
-            } else if before.response != *response {
+            } else if response.is_some_and(|response| before.response != *response) {
                 fail(format!(
                     "member {member} answered entry {} with {response:?} where it was {:?}",
                     entry.index, before.response
@@ -114,7 +116,7 @@ impl History {
                 Err(_) => Err(Error::Malformed),
             }
         };
-        if expected != *response {
+        if response.is_some_and(|response| expected != *response) {
             fail(format!(
                 "member {member} answered entry {} with {response:?}, and the model says {expected:?}",
                 entry.index
@@ -126,7 +128,7 @@ impl History {
         self.applied.push(Applied {
             term: entry.term,
             command: entry.command.clone(),
-            response: response.clone(),
+            response: expected,
         });
     }
 
@@ -158,7 +160,8 @@ impl History {
         if applied.command != *command {
             return fail(format!("entry {index} is acknowledged for a command that is not there"));
         }
-        if applied.response != *response {
+        // `applied` has checked that only a damaged member fails a response.
+        if applied.response != *response && *response != Err(Error::Storage) {
             return fail(format!(
                 "entry {index} is acknowledged with {response:?} and was answered with {:?}",
                 applied.response
@@ -254,6 +257,7 @@ impl History {
             }
             let previous = match event.previous_kv(store) {
                 Ok(previous) => previous,
+                Err(_) if store.damage().is_some() => continue,
                 Err(e) => return fail(format!("a watch cannot read a previous value: {e}")),
             };
             let hidden = change.revision <= store.compacted();

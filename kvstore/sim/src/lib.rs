@@ -19,11 +19,11 @@
 
 mod client;
 mod cluster;
+mod damage;
 mod disk;
 mod executor;
 mod faults;
 mod history;
-mod log_cuts;
 mod machine;
 mod model;
 mod network;
@@ -31,6 +31,7 @@ mod options;
 mod rng;
 mod run;
 mod seeds;
+mod stalls;
 mod trace;
 
 pub use history::Counts;

@@ -122,7 +122,8 @@ impl StateMachine for Machine {
         };
         let mut history = self.history.lock();
         for (entry, response) in entries.iter().zip(&responses) {
-            history.applied(self.member, entry, response);
+            let is_unreadable = *response == Err(keelson_mvcc::Error::Storage) && self.store.damage().is_some();
+            history.applied(self.member, entry, Some(response).filter(|_| !is_unreadable));
         }
         self.check_book();
         Ok(responses)
@@ -134,6 +135,10 @@ impl StateMachine for Machine {
             .split(|entry| (entry.index + self.member).is_multiple_of(16))
             .next();
         self.apply(brief.unwrap_or_default())
+    }
+
+    fn store(&self) -> Option<Arc<Store>> {
+        Some(self.store.clone())
     }
 
     fn durable_index(&self) -> Result<u64, StorageError> {

@@ -433,6 +433,11 @@ impl Transport for Link {
         self.network.call(self.id, to, request, handle).await
     }
 
+    async fn repair(&self, to: u64, request: pb::RepairRequest) -> Result<pb::RepairResponse, TransportError> {
+        let handle = |handler: PeerHandler, request| async move { handler.repair(request).await };
+        self.network.call(self.id, to, request, handle).await
+    }
+
     async fn transfer_leader(
         &self,
         to: u64,

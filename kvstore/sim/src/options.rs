@@ -20,6 +20,14 @@ pub enum Bug {
     InstallForgetsLeases,
     /// A member takes the lost end of its log for a crash, and votes.
     RecoveringMemberVotes,
+    /// The end mark reaches the disk before the entries that it names.
+    MarkBeforeSync,
+    /// A member that restarts during its recovery takes its log for whole.
+    RestartForgetsRecovering,
+    /// A member that has lost its state drops its vote and its log too.
+    RepairForgetsVote,
+    /// A leader does not notice that its disk has stalled.
+    StalledLeaderStays,
 }
 
 #[derive(Clone, Debug)]
@@ -34,8 +42,8 @@ pub struct Options {
     pub applies_apart: bool,
     /// Of a thousand votes, how many the voter does not survive: it dies before it can answer, and is back at once.
     pub voters_die_permille: u64,
-    /// Whether logs lose their ends. Such a run flips no bit, since a member is replaced for that.
-    pub cuts_logs: bool,
+    /// Whether logs and states are damaged, and disks stall.
+    pub damages_files: bool,
     /// Keep every line of the trace, not the last ones only.
     pub keep_trace: bool,
     /// Where the members' folders are made; removed at the end.
@@ -52,7 +60,7 @@ impl Options {
             bug: Bug::None,
             applies_apart: seed % 4 >= 2,
             voters_die_permille: 0,
-            cuts_logs: seed.is_multiple_of(3),
+            damages_files: seed % 3 != 1,
             keep_trace: false,
             root: if memory.is_dir() { memory } else { std::env::temp_dir() },
         }

@@ -143,6 +143,15 @@ fn calm(cluster: &Rc<Cluster>, watchers: &Watchers) {
     executor.spawn(WORLD, async move {
         let (cluster, settled) = of_task;
         settle(&cluster).await;
+        if cluster.options.damages_files {
+            // These need a healthy group, which the faults before may never have found.
+            match cluster.executor.random() % 4 {
+                0 => crate::stalls::check_leadership(&cluster).await,
+                1 => crate::damage::harm_last_running_holder(&cluster).await,
+                _ => crate::damage::damage_several(&cluster),
+            }
+            settle(&cluster).await;
+        }
         settled.set(true);
     });
     if !executor.run(CALM_MAX, || settled.get()) {
@@ -158,27 +167,20 @@ fn calm(cluster: &Rc<Cluster>, watchers: &Watchers) {
 }
 
 async fn settle(cluster: &Rc<Cluster>) {
-    let mut n = 0;
     loop {
         cluster.network.heal();
-        let damaged = cluster.damaged();
-        for id in cluster.failed() {
-            if Some(id) == damaged {
-                faults::replace(cluster, id);
-            } else {
-                cluster.crash(id);
-            }
-        }
+        faults::restart_failed(cluster);
         for id in cluster.ids() {
             cluster.start(id);
             if let Some(disk) = cluster.disk(id) {
                 disk.set_delay_max_ns(1_000_000);
+                disk.set_stall(Duration::ZERO);
             }
         }
         runtime::sleep(Duration::from_millis(50)).await;
         let Some(leader) = cluster.leader() else { continue };
-        n += 1;
-        if !client::write(cluster, leader, &format!("last-{n}")).await {
+
+        if !client::write(cluster, leader, &format!("last-{:?}", cluster.executor.now())).await {
             continue;
         }
         for _ in 0..100 {
@@ -201,7 +203,7 @@ fn agrees(cluster: &Rc<Cluster>) -> bool {
         .ids()
         .iter()
         .filter(|id| members.members.contains_key(id))
-        .all(|id| applied(cluster, *id) == Some(last) && cluster.node(*id).is_some_and(|node| !node.is_recovering()))
+        .all(|id| applied(cluster, *id) == Some(last) && cluster.node(*id).is_some() && cluster.is_whole(*id))
 }
 
 fn applied(cluster: &Cluster, id: u64) -> Option<u64> {
@@ -219,8 +221,16 @@ fn state_of(cluster: &Cluster) -> String {
             node.as_ref().map(|n| n.term()),
             node.as_ref().and_then(|n| n.leader()),
             node.as_ref()
-                .map(|n| n.members().members.keys().copied().collect::<Vec<_>>()),
+                .map(|n| n.members().members.keys().copied().collect::<Vec<_>>())
         );
+        if let Some(node) = node.filter(|_| !cluster.is_whole(id)) {
+            out += &format!(
+                " recovering {} log {:?} state {:?};",
+                node.is_recovering(),
+                node.log_damage(),
+                node.repair_obstacle()
+            );
+        }
     }
     out
 }

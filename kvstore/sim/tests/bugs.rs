@@ -29,10 +29,25 @@ fn check(bug: Bug, members: u64, seeds_max: u64, says: &[&str]) {
     let options = Options {
         bug,
         members,
-        cuts_logs: bug == Bug::RecoveringMemberVotes,
+        damages_files: false,
         ..Options::new(0)
     };
     check_with(&options, seeds_max, says);
+}
+
+/// These bugs show in the faults at the end of a run, so the runs are short.
+fn check_with_damage(bug: Bug, says: &[&str]) {
+    check_with(
+        &Options {
+            bug,
+            members: 3,
+            steps: 5,
+            damages_files: true,
+            ..Options::new(0)
+        },
+        200,
+        says,
+    );
 }
 
 fn check_with(options: &Options, seeds_max: u64, says: &[&str]) {
@@ -70,7 +85,7 @@ fn a_forgotten_vote_is_found() {
     ];
     let options = Options {
         bug: Bug::VoteNotDurable,
-        cuts_logs: false,
+        damages_files: false,
         members: 3,
         // It shows in the few milliseconds between a vote and the first entry of whom it elects.
         voters_die_permille: 300,
@@ -99,12 +114,36 @@ fn an_installation_that_forgets_leases_is_found() {
     check(Bug::InstallForgetsLeases, 3, 40, &["and told of"]);
 }
 
+/// The violations by which a lost acknowledged entry shows.
+const LOST_ENTRY: [&str; 5] = [
+    "another entry",
+    "the model says",
+    "self.committed()",
+    "voted for",
+    "lead term",
+];
+
 #[test]
 fn a_member_that_votes_with_a_cut_log_is_found() {
-    check(
-        Bug::RecoveringMemberVotes,
-        3,
-        40,
-        &["another entry", "the model says", "self.committed()"],
-    );
+    check_with_damage(Bug::RecoveringMemberVotes, &LOST_ENTRY);
+}
+
+#[test]
+fn a_restart_that_forgets_the_recovery_is_found() {
+    check_with_damage(Bug::RestartForgetsRecovering, &LOST_ENTRY);
+}
+
+#[test]
+fn a_repair_that_forgets_the_vote_is_found() {
+    check_with_damage(Bug::RepairForgetsVote, &LOST_ENTRY);
+}
+
+#[test]
+fn an_end_mark_before_the_sync_is_found() {
+    check(Bug::MarkBeforeSync, 1, 200, &["has lost its end"]);
+}
+
+#[test]
+fn a_stalled_leader_that_stays_is_found() {
+    check_with_damage(Bug::StalledLeaderStays, &["has stalled (all: false)"]);
 }

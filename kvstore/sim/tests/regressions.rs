@@ -8,7 +8,7 @@ fn good(seed: u64, steps: u64) {
         let report = run(&Options {
             steps,
             applies_apart,
-            cuts_logs: false,
+            damages_files: false,
             ..Options::new(seed)
         })
         .unwrap();

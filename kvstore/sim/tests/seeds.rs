@@ -44,6 +44,9 @@ fn the_first_seeds_violate_nothing() {
     assert!(sum(|c| c.installs) > seeds / 4);
     assert!(sum(|c| c.crashes) > 5 * seeds);
     assert!(sum(|c| c.log_cuts) > seeds / 7);
+    assert!(sum(|c| c.flipped_bits) > seeds / 7);
+    assert!(sum(|c| c.spoiled_rows) > seeds);
+    assert!(sum(|c| c.lost_states) > 0);
     assert!(sum(|c| c.changes) > seeds / 7);
 }
 

@@ -5,7 +5,17 @@ use std::{
     hash::{BuildHasher, Hasher},
     io,
     os::unix::fs::FileExt,
+    time::Duration,
 };
+
+/// How long a disk takes for its writes and syncs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskLatency {
+    /// The age of the oldest operation that has not returned.
+    pub pending: Duration,
+    /// How long the last sync took.
+    pub last_sync: Duration,
+}
 
 pub trait Disk: Send + Sync + 'static {
     fn write_at(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()>;
@@ -15,6 +25,11 @@ pub trait Disk: Send + Sync + 'static {
     fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
         file.write_all_at(bytes, 0)?;
         if sync { file.sync_data() } else { Ok(()) }
+    }
+
+    /// Returns the present latency. A disk that does not measure it never counts as stalled.
+    fn latency(&self) -> DiskLatency {
+        DiskLatency::default()
     }
 
     /// A number that is different each time. It need not be secret.

@@ -131,6 +131,22 @@ impl EndMark {
     }
 }
 
+/// Returns the ids of the cluster and the member, if the end mark and the log's newest segment agree on them.
+pub fn owner_of(log_directory: &std::path::Path, end_mark: &std::path::Path) -> Option<(u64, u64)> {
+    let mut copy = [0; COPY_BYTES];
+    File::open(end_mark).ok()?.read_exact(&mut copy).ok()?;
+    let mut words = &copy[WORD_BYTES..];
+    let options = Options {
+        cluster_id: words.get_u64_le(),
+        node_id: words.get_u64_le(),
+        ..Options::new(log_directory)
+    };
+    let newest = crate::segment::list(log_directory).ok()?.segments.pop()?;
+    crate::inspect::open_segment(&options, newest)
+        .ok()
+        .map(|_| (options.cluster_id, options.node_id))
+}
+
 /// The open end mark. Changes of `mark` reach the file with the next [`EndMarkWriter::write`].
 pub(crate) struct EndMarkWriter {
     pub mark: EndMark,

@@ -32,6 +32,9 @@ pub enum Error {
     )]
     Version { file: PathBuf, found: u32, known: u32 },
 
+    /// The entry is unreadable until [`crate::Wal::supply`] gets a copy.
+    #[error("entry {index} of the log is damaged")]
+    DamagedEntry { index: u64 },
     #[error("the log in {dir} has lost its end")]
     LostEnd { dir: PathBuf },
 
@@ -54,6 +57,16 @@ pub enum Error {
 }
 
 impl Error {
+    /// Describes the error without the remedy, which does not apply to damage that is being repaired.
+    pub(crate) fn without_remedy(&self) -> String {
+        match self {
+            Error::Damaged { file, offset, what } => {
+                format!("{} is damaged at offset {offset}: {what}", file.display())
+            }
+            other => other.to_string(),
+        }
+    }
+
     pub(crate) fn io(context: impl Into<String>, e: impl std::fmt::Display) -> Self {
         Error::Io {
             context: context.into(),

@@ -19,7 +19,7 @@
 //!   be read as part of the log.
 //! - Every segment but the last ends with a seal, and each frame names where its batch began: a batch is written
 //!   only when all before it is durable. So a frame that cannot be read is a torn tail only if no later batch
-//!   follows it; anything else is damage, and [`Wal::open`] refuses.
+//!   follows it; anything else is damage, which [`Wal::open`] refuses and [`Wal::resume`] leaves to be repaired.
 //! - The end mark never passes the durable log. So a log that ends before it has lost data ([`LostEnd`]).
 //! - A write or sync that failed poisons the log. It is never tried again: the kernel may have dropped the pages.
 //!
@@ -46,6 +46,8 @@ mod inline;
 mod inspect;
 mod log;
 mod read;
+mod repair;
+mod replay;
 mod resume;
 mod scan;
 mod scrub;
@@ -54,7 +56,8 @@ mod types;
 mod wal;
 mod writer;
 
-pub use disk::{Disk, OsDisk};
+pub use disk::{Disk, DiskLatency, OsDisk};
+pub use end_mark::owner_of;
 pub use error::Error;
 pub use folder::make_dir;
 pub use inline::{InlineWriter, Step};

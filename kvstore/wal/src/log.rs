@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 const TAIL_ENTRY_OVERHEAD_BYTES: usize = 64;
 
 /// Where an entry's frame is. Eight bytes, because there is one for every entry of the log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Slot {
     /// Low 32 bits of the segment's id: a log of 2^32 segments is out of reach.
     pub segment: u32,
@@ -23,7 +23,7 @@ struct TailEntry {
 #[derive(Debug)]
 pub(crate) struct SegmentInfo {
     pub file: SegmentFile,
-    /// Highest index ever written here, truncated entries included: the segment may go when it is purged.
+    /// No entry after this one is here, unless it is durably truncated. The segment may go when this one is purged.
     pub max_index: Option<u64>,
 }
 
@@ -44,6 +44,10 @@ pub(crate) struct Log {
     /// The last job that is durable.
     durable_job: u64,
     pub(crate) segments: BTreeMap<u64, SegmentInfo>,
+    /// The term of each run of entries, by the index at which the run begins.
+    terms: BTreeMap<u64, u64>,
+    /// The entries whose frames are unreadable, by index, each with another member's copy once that has arrived.
+    pub(crate) damaged_entries: BTreeMap<u64, Option<Entry>>,
 }
 
 fn weight(entry: &Entry) -> usize {
@@ -112,10 +116,6 @@ impl Log {
         newest.map(|t| t.entry.id)
     }
 
-    pub(crate) fn set_purged(&mut self, purged: Option<EntryId>) {
-        self.purged = purged;
-    }
-
     /// The only index that may follow, or `None` if any may.
     fn next_index(&self) -> Option<u64> {
         self.last.or(self.purged).map(|l| l.index + 1)
@@ -153,10 +153,42 @@ impl Log {
     pub(crate) fn push(&mut self, id: EntryId, slot: Slot) {
         if self.slots.is_empty() {
             self.first = id.index;
+            self.terms.clear();
+        }
+        if self.last.is_none_or(|last| last.term != id.term) {
+            self.terms.insert(id.index, id.term);
         }
         debug_assert_eq!(self.end(), id.index);
         self.slots.push_back(slot);
         self.last = Some(id);
+    }
+
+    /// Returns the id of an entry that is present, even if it is damaged, or of the last purged one.
+    pub(crate) fn id_at(&self, index: u64) -> Option<EntryId> {
+        if !(self.first..self.end()).contains(&index) {
+            return self.purged.filter(|purged| purged.index == index);
+        }
+        self.terms
+            .range(..=index)
+            .next_back()
+            .map(|(_, &term)| EntryId { term, index })
+    }
+
+    /// Returns the first entry after `index` that is damaged and has no copy yet.
+    pub(crate) fn first_missing_after(&self, index: u64) -> Option<u64> {
+        self.damaged_entries
+            .range(index.saturating_add(1)..)
+            .find(|(_, copy)| copy.is_none())
+            .map(|(index, _)| *index)
+    }
+
+    /// Returns the last entry whose frame begins before this place in the files.
+    pub(crate) fn last_before(&self, place: Slot) -> Option<u64> {
+        // An entry that is not written yet has the default place.
+        let count = self
+            .slots
+            .partition_point(|slot| *slot != Slot::default() && *slot < place);
+        (count > 0).then(|| self.first + count as u64 - 1)
     }
 
     pub(crate) fn push_with_payload(&mut self, entry: Entry, job: u64) {
@@ -180,6 +212,8 @@ impl Log {
             return Ok(());
         }
         self.slots.truncate(end.saturating_sub(self.first) as usize);
+        self.terms.split_off(&end);
+        self.damaged_entries.split_off(&end);
         while self.tail.back().is_some_and(|t| t.entry.id.index >= end) {
             if let Some(t) = self.tail.pop_back() {
                 self.tail_bytes -= weight(&t.entry);
@@ -201,6 +235,10 @@ impl Log {
         let gone = (upto.index + 1).saturating_sub(self.first).min(self.slots.len() as u64);
         self.slots.drain(..gone as usize);
         self.first += gone;
+        self.damaged_entries = self.damaged_entries.split_off(&self.first);
+        while self.terms.keys().nth(1).is_some_and(|second| *second <= self.first) {
+            self.terms.pop_first();
+        }
         if self.slots.is_empty() {
             self.last = None;
         }
@@ -288,6 +326,13 @@ impl Log {
             .rev()
             .find(|(id, _)| **id as u32 == low_id)
             .map(|(_, s)| s.file.clone())
+    }
+
+    /// Records that the files hold a truncation, so that the entries after it no longer keep their segments.
+    pub(crate) fn release_truncated(&mut self, keep: Option<EntryId>) {
+        for segment in self.segments.values_mut() {
+            segment.max_index = segment.max_index.min(keep.map(|id| id.index));
+        }
     }
 
     /// Oldest segments that hold nothing above the purge point; never the newest.

@@ -67,29 +67,39 @@ pub(crate) fn read_slots(first: u64, slots: &[(Slot, SegmentFile)], bytes_max: u
         if bytes >= bytes_max && !out.is_empty() {
             break;
         }
-        let at = u64::from(slot.offset);
-        let head = chunk.get(slot.segment, file, at, FRAME_HEADER_BYTES)?;
-        let header = frame::decode_header(file.salt, head).map_err(|why| damaged(file, at, why))?;
-        let whole = chunk.get(slot.segment, file, at, FRAME_HEADER_BYTES + header.len as usize)?;
-        if !frame::payload_is_intact(file.salt, &header, whole) {
-            return Err(damaged(file, at, "the frame's checksum is wrong"));
+        match read_entry(&mut chunk, *slot, file, index) {
+            Ok(entry) => {
+                bytes += entry.payload.len();
+                out.push(entry);
+            }
+            Err(error) if out.is_empty() => return Err(error),
+            // The next call begins with this entry, so an error is always about the first one.
+            Err(_) => break,
         }
-        if header.kind != Kind::Entry || header.index != index {
-            return Err(damaged(file, at, "another frame stands where an entry was written"));
-        }
-        let payload = whole
-            .get(FRAME_HEADER_BYTES..)
-            .map(Bytes::copy_from_slice)
-            .unwrap_or_default();
-        bytes += payload.len();
-        out.push(Entry {
-            id: EntryId {
-                term: header.term,
-                index,
-            },
-            tag: header.tag,
-            payload,
-        });
     }
     Ok(out)
+}
+
+fn read_entry(chunk: &mut Chunk, slot: Slot, file: &SegmentFile, index: u64) -> Result<Entry, Error> {
+    let at = u64::from(slot.offset);
+    let head = chunk.get(slot.segment, file, at, FRAME_HEADER_BYTES)?;
+    let header = frame::decode_header(file.salt, head).map_err(|why| damaged(file, at, why))?;
+    let whole = chunk.get(slot.segment, file, at, FRAME_HEADER_BYTES + header.len as usize)?;
+    if !frame::payload_is_intact(file.salt, &header, whole) {
+        return Err(damaged(file, at, "the frame's checksum is wrong"));
+    }
+    if header.kind != Kind::Entry || header.index != index {
+        return Err(damaged(file, at, "another frame stands where an entry was written"));
+    }
+    Ok(Entry {
+        id: EntryId {
+            term: header.term,
+            index,
+        },
+        tag: header.tag,
+        payload: whole
+            .get(FRAME_HEADER_BYTES..)
+            .map(Bytes::copy_from_slice)
+            .unwrap_or_default(),
+    })
 }

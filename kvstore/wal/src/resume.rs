@@ -2,11 +2,12 @@
 
 use crate::end_mark::{EndMarkWriter, Position};
 use crate::frame::{self, FrameMeta, Kind};
-use crate::inspect::{Inspection, Tail};
+use crate::inspect::Inspection;
 use crate::log::{Log, SegmentInfo};
+use crate::replay::{Replay, Tail};
 use crate::segment::{self, Active, DirLock, SegmentHeader};
 use crate::{Error, Options, make_dir};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
 /// The open files of a log.
@@ -17,6 +18,7 @@ pub(crate) struct Resumed {
     pub active: Active,
     pub spares: VecDeque<PathBuf>,
     pub end_mark: EndMarkWriter,
+    pub damaged_segments: BTreeMap<u64, String>,
 }
 
 /// Ends a torn or cut segment, opens a segment for writing, and brings the end mark up to date.
@@ -25,13 +27,17 @@ pub(crate) fn resume(inspection: Inspection) -> Result<Resumed, Error> {
     let Inspection {
         options,
         lock,
-        mut log,
         listing,
-        tail,
-        blank_segment,
         mark,
-        is_cut,
+        replay,
     } = inspection;
+    let Replay {
+        mut log,
+        tail,
+        is_cut,
+        damaged_segments,
+        ..
+    } = replay;
     let directory = &options.dir;
     make_dir(directory).map_err(|error| Error::io(format!("create {}", directory.display()), error))?;
     let lock = lock.map_or_else(|| DirLock::take(directory), Ok)?;
@@ -40,7 +46,9 @@ pub(crate) fn resume(inspection: Inspection) -> Result<Resumed, Error> {
     let mut mark = mark.unwrap_or_default();
     mark.last = state.last;
     mark.lost = lost_end.map(|lost| lost.last_written);
-    if mark.lost.is_none() || state.vote.map(|vote| vote.term) >= mark.vote.map(|vote| vote.term) {
+    let is_whole = mark.lost.is_none() && damaged_segments.is_empty();
+    let recency = |vote: crate::Vote| (vote.term, vote.committed);
+    if is_whole || state.vote.map(recency) >= mark.vote.map(recency) {
         mark.vote = state.vote;
     }
     let mut end_mark = EndMarkWriter::open(&options, mark)?;
@@ -48,8 +56,14 @@ pub(crate) fn resume(inspection: Inspection) -> Result<Resumed, Error> {
         // The loss must be on record before the files stop showing it.
         end_mark.write(Position::default())?;
     }
-    if let Some(path) = blank_segment {
-        segment::set_aside(&path)?;
+    for id in listing
+        .segments
+        .iter()
+        .rev()
+        .filter(|id| !log.segments.contains_key(id))
+    {
+        segment::set_aside(&segment::segment_path(directory, *id))?;
+        segment::sync_dir(directory)?;
     }
     listing.unfinished.iter().try_for_each(|path| segment::remove(path))?;
 
@@ -89,6 +103,7 @@ pub(crate) fn resume(inspection: Inspection) -> Result<Resumed, Error> {
         active,
         spares,
         end_mark,
+        damaged_segments,
     })
 }
 
@@ -99,25 +114,27 @@ fn continue_or_seal(options: &Options, tail: Tail, is_cut: bool) -> Result<Optio
         file,
         end,
         size,
+        last_batch,
+        is_sealed,
         is_torn,
     } = tail;
     let failed = |error| Error::io(format!("write {}", file.path.display()), error);
     // What a killed process has written may be only in the page cache.
     options.disk.sync(&file.file).map_err(failed)?;
-    if end.sealed {
+    if is_sealed {
         return Ok(None);
     }
     if is_cut {
         std::fs::copy(&file.path, segment::unused_aside_path(&file.path)).map_err(failed)?;
     } else if is_torn {
-        tracing::warn!(file = %file.path.display(), offset = end.at, "torn batch at the end of the log: cut");
+        tracing::warn!(file = %file.path.display(), offset = end, "torn batch at the end of the log: cut");
     } else {
         return Ok(Some(Active {
             id,
             file,
-            at: end.at,
+            at: end,
             capacity: size,
-            prewritten: end.at,
+            prewritten: end,
         }));
     }
     if size < options.segment_bytes {
@@ -127,13 +144,13 @@ fn continue_or_seal(options: &Options, tail: Tail, is_cut: bool) -> Result<Optio
     let meta = FrameMeta {
         kind: Kind::Seal,
         tag: 0,
-        batch: end.last_batch.max(end.at as u32),
+        batch: last_batch.max(end as u32),
         term: 0,
         index: 0,
     };
     let mut seal = Vec::new();
     frame::encode(&mut seal, file.salt, meta, &[]);
-    options.disk.write_at(&file.file, &seal, end.at).map_err(failed)?;
+    options.disk.write_at(&file.file, &seal, end).map_err(failed)?;
     options.disk.sync(&file.file).map_err(failed)?;
     Ok(None)
 }

@@ -107,6 +107,17 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// Returns the offset of the first readable frame from `at` on.
+    pub(crate) fn next_frame_from(&mut self, mut at: u64) -> Result<Option<u64>, Error> {
+        while let Some(candidate) = self.next_candidate(at)? {
+            if let Found::Frame(_) = self.frame_at(candidate)? {
+                return Ok(Some(candidate));
+            }
+            at = candidate + FRAME_ALIGN as u64;
+        }
+        Ok(None)
+    }
+
     /// Looks for a frame of this segment anywhere from `from` on; returns its offset and its batch's, the one of
     /// the latest batch if there are several.
     pub(crate) fn latest_batch_from(&mut self, from: u64) -> Result<Option<(u64, u32)>, Error> {

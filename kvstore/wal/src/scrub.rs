@@ -33,17 +33,13 @@ impl Wal {
                 // The segment was purged meanwhile, and its file may have been reused.
                 Err(_) if !inner.log.segments.contains_key(&id) => {}
                 Err(error @ Error::Io { .. }) => return Err(error),
-                Err(Error::Damaged { file, offset, what }) => {
-                    let damage = format!("{} is damaged at offset {offset}: {what}", file.display());
-                    inner.damaged_segments.insert(id, damage);
-                }
-                Err(error) => drop(inner.damaged_segments.insert(id, error.to_string())),
+                Err(error) => drop(inner.damaged_segments.insert(id, error.without_remedy())),
             }
         }
         Ok(())
     }
 
-    /// Describes the oldest damaged segment that a scrub has found, until that segment is purged.
+    /// Describes the oldest damaged segment that a start, a read or a scrub has found, until that segment is purged.
     pub fn damage(&self) -> Option<String> {
         self.shared.lock().damaged_segments.values().next().cloned()
     }

@@ -64,7 +64,9 @@ impl SegmentHeader {
         if &b[0..8] != MAGIC {
             return Err(damaged("the segment header is not there"));
         }
-        if u32_at(8) != FORMAT {
+        // If the checksum fits this program's format, only the format's number is damaged.
+        let in_known_format = [&b[..8], &FORMAT.to_le_bytes(), &b[12..SEGMENT_HEADER_BYTES - 4]].concat();
+        if u32_at(8) != FORMAT && crc32fast::hash(&in_known_format) != u32_at(SEGMENT_HEADER_BYTES - 4) {
             return Err(Error::Version {
                 file: file.to_owned(),
                 found: u32_at(8),
@@ -289,6 +291,20 @@ pub(crate) fn is_blank(path: &Path) -> Result<bool, Error> {
         Ok(()) => Ok(header.ends_with(&[0; 4]) && SegmentHeader::decode(path, &header).is_err()),
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(true),
         Err(error) => Err(Error::io(format!("read {}", path.display()), error)),
+    }
+}
+
+impl SegmentFile {
+    /// Writes zeros. Linux would cache one large write as one folio, and count all of that as written at each small sync.
+    pub(crate) fn zero_page_by_page(&self, range: std::ops::Range<u64>) -> Result<(), Error> {
+        const PAGE: [u8; 4096] = [0; _];
+        for offset in range.clone().step_by(PAGE.len()) {
+            let length = PAGE.len().min((range.end - offset) as usize);
+            self.file
+                .write_all_at(&PAGE[..length], offset)
+                .map_err(|error| Error::io(format!("write {} at {offset}", self.path.display()), error))?;
+        }
+        Ok(())
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) enum Op {
     Purge(EntryId),
     /// Records the voters in the end mark.
     Voters(Vec<u64>),
+    /// Records in the end mark that the entries up to the last one may be lost.
+    BeginRecovery,
     /// Removes the record of a lost end from the end mark.
     EndRecovery,
     /// Continues in a new segment if the present one is damaged.
@@ -62,7 +64,7 @@ pub(crate) struct Inner {
     pub log: Log,
     /// The end of the last batch that was synced.
     pub durable_position: Position,
-    /// What a scrub has found, by the id of the segment.
+    /// The damage that is known, by the id of the segment.
     pub damaged_segments: BTreeMap<u64, String>,
     queue: VecDeque<Job>,
     queue_bytes: usize,
@@ -244,6 +246,9 @@ impl Wal {
     /// its end, or is another member's.
     pub fn open(options: Options) -> Result<Wal, Error> {
         let inspection = Inspection::read(options)?;
+        if let Some(damage) = inspection.replay.first_damage {
+            return Err(damage);
+        }
         if inspection.lost_end().is_some() {
             return Err(Error::LostEnd {
                 dir: inspection.options.dir,
@@ -261,12 +266,13 @@ impl Wal {
             active,
             spares,
             end_mark,
+            damaged_segments,
         } = resume(inspection)?;
         let lost_vote = end_mark.mark.vote.filter(|vote| log.state().vote != Some(*vote));
         let inner = Inner {
             log,
             durable_position: active.position(),
-            damaged_segments: BTreeMap::new(),
+            damaged_segments,
             queue: VecDeque::new(),
             queue_bytes: 0,
             last_job: 0,
@@ -304,6 +310,12 @@ impl Wal {
         if let Some(vote) = lost_vote {
             // The end mark keeps the vote until this is durable, and a failure reaches every later caller.
             wal.save_vote(vote, Box::new(drop))?;
+        }
+        if wal.damage().is_some()
+            && let last @ Some(_) = wal.state().last
+        {
+            // This removes nothing. It tells a later start which entries an unreadable place before it has held.
+            wal.truncate_after(last, Box::new(drop))?;
         }
         Ok(wal)
     }
@@ -470,6 +482,12 @@ impl Wal {
                 inner.log.read_tail(lo, hi, bytes_max, &mut out);
                 return Ok(out);
             }
+            let hi = match inner.log.damaged_entries.range(lo..hi).next() {
+                Some((&index, _)) if index > lo => index,
+                Some((_, Some(copy))) => return Ok(vec![copy.clone()]),
+                Some((_, None)) => return Err(Error::DamagedEntry { index: lo }),
+                None => hi,
+            };
             let slots = inner.log.slots_from(lo, hi, READ_ENTRIES_MAX);
             let mut placed = Vec::with_capacity(slots.len());
             for slot in slots {
@@ -484,7 +502,19 @@ impl Wal {
             }
             (lo, placed)
         };
-        read::read_slots(lo, &slots, bytes_max)
+        read::read_slots(lo, &slots, bytes_max).map_err(|error| self.note_damaged_entry(lo, &error))
+    }
+
+    /// Returns the last entry that must be purged so that the rest takes at most `bytes` in the files.
+    pub fn last_entry_beyond(&self, bytes: u64) -> Option<u64> {
+        let inner = self.shared.lock();
+        let end = inner.durable_position;
+        let segment_bytes = self.options.segment_bytes;
+        let limit = (end.segment * segment_bytes + end.offset).checked_sub(bytes)?;
+        inner.log.last_before(Slot {
+            segment: (limit / segment_bytes) as u32,
+            offset: (limit % segment_bytes) as u32,
+        })
     }
 
     pub fn state(&self) -> State {
@@ -534,7 +564,7 @@ impl Wal {
         self.enqueue(Op::LeaveDamagedSegment, done)
     }
 
-    fn enqueue(&self, operation: Op, done: Callback) -> Result<(), Error> {
+    pub(crate) fn enqueue(&self, operation: Op, done: Callback) -> Result<(), Error> {
         self.submit(0, done, |_, _| Ok(operation))?;
         self.wake();
         Ok(())

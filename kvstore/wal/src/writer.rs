@@ -12,6 +12,8 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc, time::Instant};
 
 /// The buffer is given back beyond this many bytes: one large batch must not cost memory for ever.
 const BUFFER_KEEP_BYTES: usize = 1 << 20;
+/// A batch below this size is likely to be followed by many as small.
+const SMALL_BATCH_BYTES: u64 = 8 << 10;
 /// Batches for which the seeded bug syncs once.
 const SEEDED_BATCHES_PER_SYNC: u64 = 64;
 
@@ -146,6 +148,11 @@ impl Writer {
         self.written = last.id;
         let mut shared = self.shared.lock();
         shared.durable_position = position;
+        for job in jobs {
+            if let Op::Truncate(keep) = job.op {
+                shared.log.release_truncated(keep);
+            }
+        }
         for p in self.placements.drain(..) {
             let slot = Slot {
                 segment: p.segment as u32,
@@ -246,6 +253,10 @@ impl Writer {
                 self.end_mark.needs_sync |= self.end_mark.mark.voters != *voters;
                 self.end_mark.mark.voters.clone_from(voters);
             }
+            Op::BeginRecovery => {
+                self.end_mark.needs_sync = true;
+                self.end_mark.mark.lost = self.end_mark.mark.lost.max(self.end_mark.mark.last);
+            }
             Op::EndRecovery => {
                 self.end_mark.needs_sync = true;
                 self.end_mark.mark.lost = None;
@@ -289,7 +300,7 @@ impl Writer {
         self.active.at + self.buffer.len() as u64
     }
 
-    /// One write, one sync. Fresh blocks get zeros ahead in the same write, so that the syncs that follow need not
+    /// One write, one sync. Fresh blocks get zeros ahead, so that the syncs that follow need not
     /// wait for the file system's own journal.
     fn flush(&mut self) -> Result<(), Error> {
         if self.buffer.is_empty() {
@@ -300,7 +311,11 @@ impl Writer {
         debug_assert!(end <= self.active.capacity);
         if end > self.active.prewritten {
             let ahead = (end + PREWRITE_BYTES).min(self.active.capacity);
-            self.buffer.resize((ahead - self.active.at) as usize, 0);
+            if frames < SMALL_BATCH_BYTES {
+                self.active.file.zero_page_by_page(end..ahead)?;
+            } else {
+                self.buffer.resize((ahead - self.active.at) as usize, 0);
+            }
             self.active.prewritten = ahead;
         }
         let file = &self.active.file;

@@ -148,6 +148,15 @@ impl Survey<'_> {
                     );
                     continue;
                 }
+                "DatastoreRepaired" => {
+                    let what = "has repaired damaged files of its datastore, so its disk may be failing";
+                    self.add(
+                        subject
+                            .warning("DatastoreRepaired", what, SEE_STATUS)
+                            .at(Layer::ControlPlane),
+                    );
+                    continue;
+                }
                 "DatastoreSnapshotFailed" => {
                     let what = "has failed to save its last snapshot of the datastore";
                     self.add(

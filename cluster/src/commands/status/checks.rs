@@ -94,6 +94,15 @@ pub fn of_files(layout: &Layout, state: &State) -> Vec<Check> {
             format!("the last snapshot has failed ({why}): {remedy}"),
         ));
     }
+    for path in data::store::kept_by_repairs(layout) {
+        findings.push((
+            Level::Warning,
+            format!(
+                "the datastore has set damaged files aside: check the disk, then delete {}",
+                path.display()
+            ),
+        ));
+    }
     for folder in crate::host::containerd::database::set_aside(layout) {
         let message = "containerd's database was damaged and is new: import your images again, then delete";
         findings.push((Level::Warning, format!("{message} {}", folder.display())));

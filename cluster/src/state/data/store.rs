@@ -24,6 +24,25 @@ pub fn damaged(layout: &Layout, what: impl std::fmt::Display) -> Failure {
     ))
 }
 
+/// Adds the remedy to damage that a running datastore has not been able to repair.
+pub fn unrepaired(layout: &Layout, what: &str) -> Failure {
+    if !crate::state::control_plane::has_record_of_others(layout) {
+        return damaged(layout, what);
+    }
+    Failure::new(format!(
+        "the datastore in {} is damaged ({what}): it repairs itself once it reaches the other control-plane nodes and has \
+         free space; otherwise run the line of another node's `keelson token create --master` here",
+        layout.store().display()
+    ))
+}
+
+/// Returns the damaged files and directories that repairs have set aside.
+pub fn kept_by_repairs(layout: &Layout) -> Vec<PathBuf> {
+    let mut paths = [entries(&layout.store()), entries(&layout.store().join("log"))].concat();
+    paths.retain(|path| name(path).contains(".damaged-"));
+    paths
+}
+
 /// Fails if a start would create an empty datastore in the place of one that existed.
 pub fn check_identity(layout: &Layout) -> Result<()> {
     let found = membership::ids_of(&layout.store()).map_err(|error| damaged(layout, error))?;
@@ -98,7 +117,15 @@ pub fn rename(from: &Path, to: &Path) -> Result<()> {
 fn parts(folder: &Path) -> Vec<PathBuf> {
     let mut parts = entries(folder);
     parts.retain(|path| {
-        [IDENTITY, "log", archive::END_MARK_FILE, "state"].contains(&name(path)) || name(path).starts_with("state.")
+        [
+            IDENTITY,
+            "log",
+            archive::END_MARK_FILE,
+            archive::SNAPSHOT_LIST_FILE,
+            "state",
+        ]
+        .contains(&name(path))
+            || name(path).starts_with("state.")
     });
     parts
 }

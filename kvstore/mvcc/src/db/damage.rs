@@ -4,22 +4,40 @@
 //! return a failure without passing it through [`DamageRecord::check`].
 
 use crate::state_machine::StorageError;
-use rocksdb::ErrorKind;
+use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
+use std::task::Waker;
 
 /// The first damage that was found in a database's files. Its checkpoints share the files, and the record.
 #[derive(Clone, Default)]
-pub struct DamageRecord(Arc<OnceLock<String>>);
+pub struct DamageRecord {
+    description: Arc<OnceLock<String>>,
+    /// The task that repairs the database.
+    repairer: Arc<Mutex<Option<Waker>>>,
+}
 
 impl DamageRecord {
     /// Describes the damage, if any was found.
     pub fn get(&self) -> Option<String> {
-        self.0.get().cloned()
+        self.description.get().cloned()
+    }
+
+    /// Sets the task to wake when damage is found.
+    pub fn register(&self, waker: &Waker) {
+        *self.repairer.lock() = Some(waker.clone());
+    }
+
+    /// Wakes the registered task.
+    pub fn wake(&self) {
+        if let Some(waker) = self.repairer.lock().take() {
+            waker.wake();
+        }
     }
 
     /// Records that `error` shows damage, and returns it.
     pub fn record(&self, error: StorageError) -> StorageError {
-        self.0.get_or_init(|| error.0.clone());
+        self.description.get_or_init(|| error.0.clone());
+        self.wake();
         error
     }
 
@@ -36,7 +54,8 @@ impl DamageRecord {
 }
 
 /// Returns whether a file is wrong, missing or unreadable. A lack of space or descriptors is not damage.
-pub fn is_damage(error: &rocksdb::Error) -> bool {
+pub fn is_damage(message: impl AsRef<str>) -> bool {
+    let message = message.as_ref();
     // RocksDB's C interface gives the error number only as text.
     let causes = [
         "Input/output error",
@@ -44,9 +63,5 @@ pub fn is_damage(error: &rocksdb::Error) -> bool {
         "Structure needs cleaning",
         "Bad message",
     ];
-    match error.kind() {
-        ErrorKind::Corruption => true,
-        ErrorKind::IOError | ErrorKind::NotFound => causes.iter().any(|cause| error.as_ref().contains(cause)),
-        _ => false,
-    }
+    message.starts_with("Corruption") || causes.iter().any(|cause| message.contains(cause))
 }

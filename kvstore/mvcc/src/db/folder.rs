@@ -4,7 +4,8 @@
 //! renamed to `state.1` (or the next number), and this rename is the moment at which it is the store: while any numbered
 //! folder exists, the highest one counts. The one before it is still open then, perhaps with readers, and goes when the
 //! last of them has gone. The next start removes what is left and gives the highest its plain name back.
-//! `state.outgoing-*` are frozen copies that are being sent; they mean nothing to a start.
+//! `state.outgoing-*` are frozen copies that are being sent; they mean nothing to a start. Nor does `state.damaged-*`,
+//! which a repair has set aside.
 
 use super::Db;
 use super::rocks::Rocks;
@@ -44,6 +45,18 @@ fn incoming(path: &Path, number: u64) -> PathBuf {
 
 pub fn outgoing(path: &Path, number: u64) -> PathBuf {
     beside(path, &format!("{OUTGOING}{number}"))
+}
+
+/// Returns an unused name under which a damaged state can be kept.
+fn unused_aside_path(path: &Path) -> PathBuf {
+    let mut number = 1;
+    loop {
+        let aside = beside(path, &format!("damaged-{number}"));
+        if !aside.exists() {
+            return aside;
+        }
+        number += 1;
+    }
 }
 
 fn parent(path: &Path) -> &Path {
@@ -169,6 +182,52 @@ impl Folder {
         let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
         created.map_err(|error| failed("create", &path, &error))?;
         sync_parent(&path)
+    }
+
+    /// Moves a state that is not open out of the way, so that the next one to be opened is empty.
+    pub fn set_aside(&self) -> Result<(), StorageError> {
+        let installed = siblings(&self.path)?.installed.into_iter().map(|(_, path)| path);
+        for path in std::iter::once(self.path.clone())
+            .chain(installed)
+            .filter(|path| path.exists())
+        {
+            rename(&path, &unused_aside_path(&self.path))?;
+        }
+        fs::DirBuilder::new()
+            .mode(0o700)
+            .create(&self.path)
+            .map_err(|error| failed("create", &self.path, &error))?;
+        sync_parent(&self.path)
+    }
+
+    /// Keeps the files of the open state under another name, as hard links, since it is about to be replaced.
+    pub fn link_aside(&self) -> Result<(), StorageError> {
+        let aside = unused_aside_path(&self.path);
+        fs::DirBuilder::new()
+            .mode(0o700)
+            .create(&aside)
+            .map_err(|error| failed("create", &aside, &error))?;
+        // A file that cannot be kept must not prevent the repair.
+        for entry in fs::read_dir(self.newest()?).into_iter().flatten().flatten() {
+            let _ = fs::hard_link(entry.path(), aside.join(entry.file_name()));
+        }
+        Ok(())
+    }
+
+    /// Fails unless the disk has room for a second state of this size, and for the log to go on.
+    pub fn check_room_for(&self, bytes: u64) -> Result<(), StorageError> {
+        const RESERVE_BYTES: u64 = 128 << 20;
+        let directory = parent(&self.path);
+        let space = rustix::fs::statvfs(directory).map_err(|error| failed("measure", directory, &error.into()))?;
+        let needed = bytes + RESERVE_BYTES;
+        if space.f_bavail.saturating_mul(space.f_frsize) < needed {
+            return Err(StorageError(format!(
+                "the repair needs {} MiB of free space in {}",
+                needed >> 20,
+                directory.display()
+            )));
+        }
+        Ok(())
     }
 
     /// Gives the newest state the plain name. Each step may be the last one before the next crash.

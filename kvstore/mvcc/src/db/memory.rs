@@ -4,14 +4,17 @@
 //! that is opened again stands at the last one. The same calls in the same order give the same rows.
 
 use super::Cf;
+use super::damage::DamageRecord;
 use crate::state_machine::StorageError;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 type Rows = BTreeMap<Bytes, Bytes>;
+/// The rows that can no longer be read.
+type SpoiledRows = Arc<Mutex<BTreeSet<(Cf, Bytes)>>>;
 
 /// All column families, by their numbers. A clone shares the maps until one of the two is written to.
 #[derive(Clone, Default)]
@@ -54,6 +57,7 @@ struct Persisted {
     /// Counts what was opened: only the latest may still flush, as a process that died no longer does.
     owner: u64,
     failing: bool,
+    spoiled: SpoiledRows,
 }
 
 /// What outlives a crash of a store in memory. Clones are the same disk.
@@ -68,12 +72,35 @@ impl MemoryDisk {
         self.persisted.lock().failing = failing;
     }
 
+    /// Makes the flushed records unreadable whose revisions `is_chosen` accepts, and returns their number.
+    pub fn spoil_records(&self, is_chosen: impl Fn(i64) -> bool) -> usize {
+        let persisted = self.persisted.lock();
+        let keys = persisted.tables.rows(Cf::Data).keys();
+        let chosen =
+            keys.filter(|key| crate::Version::from_data_key(key).is_some_and(|version| is_chosen(version.rev.main)));
+        chosen
+            .filter(|&key| persisted.spoiled.lock().insert((Cf::Data, key.clone())))
+            .count()
+    }
+
+    /// Returns whether a flushed row is unreadable.
+    pub fn is_spoiled(&self) -> bool {
+        let persisted = self.persisted.lock();
+        persisted
+            .spoiled
+            .lock()
+            .iter()
+            .any(|(family, key)| persisted.tables.rows(*family).contains_key(key))
+    }
+
     fn own(&self, with: impl FnOnce(&mut Tables) -> Tables) -> Memory {
         let mut persisted = self.persisted.lock();
         persisted.owner += 1;
         Memory {
             live: RwLock::new(with(&mut persisted.tables)),
             owner: Mutex::new(persisted.owner),
+            spoiled: persisted.spoiled.clone(),
+            damage: DamageRecord::default(),
             disk: self.clone(),
         }
     }
@@ -86,6 +113,8 @@ impl MemoryDisk {
     pub(super) fn stage(&self) -> Memory {
         Memory {
             live: RwLock::default(),
+            spoiled: SpoiledRows::default(),
+            damage: DamageRecord::default(),
             owner: Mutex::new(0),
             disk: self.clone(),
         }
@@ -98,6 +127,7 @@ impl MemoryDisk {
             return Err(failed());
         }
         persisted.tables = staged.live.read().clone();
+        persisted.spoiled = staged.spoiled.clone();
         persisted.owner += 1;
         *staged.owner.lock() = persisted.owner;
         Ok(())
@@ -110,13 +140,27 @@ fn failed() -> StorageError {
 
 pub struct Memory {
     live: RwLock<Tables>,
+    spoiled: SpoiledRows,
+    pub(super) damage: DamageRecord,
     owner: Mutex<u64>,
     disk: MemoryDisk,
 }
 
 impl Memory {
-    pub fn get(&self, cf: Cf, key: &[u8]) -> Option<Bytes> {
-        self.live.read().rows(cf).get(key).cloned()
+    pub fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        let tables = self.live.read();
+        tables
+            .rows(cf)
+            .get_key_value(key)
+            .map(|(key, value)| self.check_readable(cf, key).map(|()| value.clone()))
+            .transpose()
+    }
+
+    fn check_readable(&self, cf: Cf, key: &Bytes) -> Result<(), StorageError> {
+        if self.spoiled.lock().contains(&(cf, key.clone())) {
+            return Err(self.damage.record(StorageError("a row is spoiled".to_owned())));
+        }
+        Ok(())
     }
 
     pub fn get_persisted(&self, cf: Cf, key: &[u8]) -> Option<Bytes> {
@@ -132,6 +176,7 @@ impl Memory {
         // A view of its own: `visit` may look into the store, and writes may go on.
         let rows = self.live.read().rows(cf).clone();
         for (key, value) in rows.range::<[u8], _>((Bound::Included(from), Bound::Unbounded)) {
+            self.check_readable(cf, key)?;
             if !visit(key, value)? {
                 break;
             }
@@ -167,6 +212,8 @@ impl Memory {
     pub fn frozen(&self) -> Memory {
         Memory {
             live: RwLock::new(self.live.read().clone()),
+            spoiled: self.spoiled.clone(),
+            damage: self.damage.clone(),
             owner: Mutex::new(0),
             disk: self.disk.clone(),
         }
@@ -209,6 +256,6 @@ mod tests {
         old.write(batch);
         disk.take_over(&staged).unwrap();
         old.flush().unwrap();
-        assert_eq!(disk.open().get(Cf::Meta, b"who"), None);
+        assert_eq!(disk.open().get(Cf::Meta, b"who").unwrap(), None);
     }
 }

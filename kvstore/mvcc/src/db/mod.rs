@@ -7,6 +7,7 @@
 //! A [`Home`] is the place; a [`Db`] is what is open in it. [`Home::stage`] makes a second, empty one beside the live
 //! one, which [`Staged::commit`] puts in its place: after a crash the place holds the one or the other, never a mixture.
 
+mod background_errors;
 mod cache;
 mod damage;
 mod folder;
@@ -17,6 +18,7 @@ mod rocks_read;
 mod rows;
 mod scrub;
 
+pub use damage::is_damage;
 pub use folder::Folder;
 pub use memory::MemoryDisk;
 pub use rows::{KeyMeta, split_version_key};
@@ -80,7 +82,7 @@ impl Db {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         match self {
             Db::Rocks(db) => db.get(cf, key),
-            Db::Memory(db) => Ok(db.get(cf, key)),
+            Db::Memory(db) => db.get(cf, key),
         }
     }
 
@@ -89,7 +91,7 @@ impl Db {
         match (self, versions) {
             (_, [version]) => Ok(vec![self.data(*version)?]),
             (Db::Rocks(db), _) => db.data_many(versions),
-            (Db::Memory(db), _) => Ok(versions.iter().map(|v| db.get(Cf::Data, &v.data_key())).collect()),
+            (Db::Memory(db), _) => versions.iter().map(|v| db.get(Cf::Data, &v.data_key())).collect(),
         }
     }
 
@@ -99,7 +101,7 @@ impl Db {
             Db::Rocks(db) => rocks_read::append_listed(db, wanted, out),
             Db::Memory(db) => {
                 for recorded in wanted {
-                    let record = db.get(Cf::Data, &recorded.version.data_key());
+                    let record = db.get(Cf::Data, &recorded.version.data_key())?;
                     let record = record.ok_or_else(|| missing(recorded.version))?;
                     listed::check(recorded, &record)?;
                     listed::append(&record, out);
@@ -211,24 +213,26 @@ impl Db {
     pub fn scrub(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> Result<(), StorageError> {
         match self {
             Db::Rocks(db) => db.scrub(scrub::Source::Disk, pace),
-            Db::Memory(_) => Ok(()),
+            Db::Memory(_) => self.scan_all(Cf::Data, |_, _| Ok(())),
         }
     }
 
     /// Describes the first damage that was found in the files.
     pub fn damage(&self) -> Option<String> {
+        self.damage_record().get()
+    }
+
+    /// Returns the record to which every operation reports damage.
+    pub fn damage_record(&self) -> &damage::DamageRecord {
         match self {
-            Db::Rocks(db) => db.damage.get(),
-            Db::Memory(_) => None,
+            Db::Rocks(db) => &db.damage,
+            Db::Memory(db) => &db.damage,
         }
     }
 
     /// Records that a record is missing which the index names, and returns the error for it.
     pub fn missing(&self, version: Version) -> StorageError {
-        match self {
-            Db::Rocks(db) => db.damage.record(missing(version)),
-            Db::Memory(_) => missing(version),
-        }
+        self.damage_record().record(missing(version))
     }
 
     /// Bytes on disk and in memtables that will get there.
@@ -258,6 +262,8 @@ impl Db {
 
     /// Another has taken its place: when the last reader lets go, its files go too.
     pub fn retire(&self) {
+        // The task that waits for damage must move on to the successor.
+        self.damage_record().wake();
         if let Db::Rocks(db) = self {
             db.remove_on_drop(true);
         }
@@ -371,7 +377,13 @@ impl Staged {
     }
 
     /// Makes it durable and puts it in the live one's place. When this returns, only it is left after a crash.
-    pub fn commit(self, home: &Home) -> Result<Arc<Db>, StorageError> {
+    /// If `replaced` is damaged, its files are kept.
+    pub fn commit(self, home: &Home, replaced: &Db) -> Result<Arc<Db>, StorageError> {
+        if let Home::Folder(folder) = home
+            && replaced.damage().is_some()
+        {
+            folder.link_aside()?;
+        }
         match (self, home) {
             (Staged::Folder(staged), Home::Folder(folder)) => Ok(Arc::new(Db::Rocks(staged.commit(folder)?))),
             (Staged::Memory(db), Home::Memory(disk)) => {

@@ -173,8 +173,12 @@ pub(super) fn open_read_only(mut options: Options, path: &Path) -> Result<DB, ro
 
 impl Rocks {
     pub fn open(path: &Path, base: &Path, cache_bytes: usize) -> Result<Rocks, StorageError> {
-        let db = DB::open_cf_descriptors(&options(), path, descriptors(cache_bytes)).map_err(open_failed)?;
+        let damage = DamageRecord::default();
+        let mut options = options();
+        super::background_errors::report_to(&mut options, damage.clone());
+        let db = DB::open_cf_descriptors(&options, path, descriptors(cache_bytes)).map_err(open_failed)?;
         let rocks = Rocks {
+            damage,
             records: Records::new(cache_bytes / 2),
             ..Rocks::over(db, path, base, false)
         };
@@ -366,6 +370,17 @@ impl Rocks {
             self.damage
                 .check(self.db.set_options_cf(data, &[("write_buffer_size", value.as_str())]))?;
             self.data_write_buffer_bytes.store(wanted, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Stops merging tables. RocksDB would otherwise try a damaged one again and again, and then slow down writes.
+    pub fn suspend_compactions(&self) -> Result<(), StorageError> {
+        for family in Cf::ALL {
+            self.damage.check(
+                self.db
+                    .set_options_cf(self.cf(family)?, &[("disable_auto_compactions", "true")]),
+            )?;
         }
         Ok(())
     }

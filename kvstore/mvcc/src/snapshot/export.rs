@@ -17,6 +17,9 @@ pub(crate) struct Export {
 impl Store {
     /// Freezes the state as it is now. It flushes, so it is not for an async thread.
     pub(crate) fn export(&self) -> Result<Export, StorageError> {
+        if let Some(damage) = self.damage() {
+            return Err(StorageError(damage));
+        }
         let db = self.db.load_full().frozen()?;
         let state = match db.meta(meta::APPLIED)? {
             None => AppliedState::default(),

@@ -83,7 +83,7 @@ impl Install {
         // Should this fail half way, the folder may already hold the new state while memory has the old one: the
         // error ends the process, as every error of the storage does.
         store.tell(Commit::InstallBegins);
-        let db = self.staged.commit(&store.home)?;
+        let db = self.staged.commit(&store.home, &store.db.load_full())?;
         store.tell(Commit::InstallEnds);
         let mut state = RwLockUpgradableReadGuard::upgrade(state);
         let before = store.db.swap(db);

@@ -181,6 +181,21 @@ async fn cut_the_log() -> (Cluster, u64, u64, BTreeSet<bytes::Bytes>) {
     (cluster, leader, away, acked)
 }
 
+#[tokio::test]
+async fn the_log_for_an_absent_member_is_bounded_in_bytes() {
+    let mut cluster = Cluster::of(3);
+    cluster.catchup_bytes = 128 << 10;
+    cluster.flush_log_bytes = 32 << 10;
+    cluster.start_all().await;
+    let leader = cluster.leader().await;
+    cluster.kill(cluster.follower(leader)).await;
+    for number in 0..100 {
+        put(cluster.node(leader), format!("{number:010000}")).await.unwrap();
+    }
+    wait("the log is not cut", || cluster.node(leader).log_stats().segments <= 4).await;
+    assert!(cluster.node(leader).first_log_index().is_some_and(|first| first < 95));
+}
+
 async fn lagging(cut_inside: Option<u64>) -> (Cluster, u64) {
     let (mut cluster, leader, away, mut acked) = cut_the_log().await;
     if let Some(pieces) = cut_inside {

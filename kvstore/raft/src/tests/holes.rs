@@ -32,7 +32,13 @@ async fn a_read_from_a_purged_place_answers_nothing() {
     let wal = Wal::open(keelson_wal::Options::new(dir.path())).unwrap();
     done(|cb| wal.append((1..=20).map(entry).collect(), cb)).await;
     let marker = Arc::new(Marker::of(dir.path()));
-    let mut log = LogStore::new(wal.clone(), marker, Arc::default(), Published::new());
+    let mut log = LogStore::new(
+        wal.clone(),
+        marker,
+        Arc::default(),
+        Published::new(),
+        Default::default(),
+    );
     // openraft counts from 0.
     assert_eq!(log.limited_get_log_entries(4, 9).await.unwrap()[0].log_id.index, 4);
     done(|cb| wal.purge(EntryId { term: 1, index: 10 }, cb)).await;

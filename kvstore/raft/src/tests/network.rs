@@ -320,6 +320,7 @@ pub struct Cluster {
     pub hosts: BTreeMap<u64, Host>,
     pub formed: BTreeSet<u64>,
     pub catchup_entries: u64,
+    pub catchup_bytes: u64,
     /// Frequent flushes, so that the log is cut.
     pub flush_log_bytes: u64,
     pub root: tempfile::TempDir,
@@ -340,6 +341,7 @@ impl Cluster {
             hosts: BTreeMap::new(),
             formed: (1..=count).collect(),
             catchup_entries: 5000,
+            catchup_bytes: 128 << 20,
             flush_log_bytes: 1 << 40,
             root: tempfile::tempdir().unwrap(),
         }
@@ -371,6 +373,7 @@ impl Cluster {
         o.segment_bytes = 64 << 10;
         o.flush_log_bytes = self.flush_log_bytes;
         o.catchup_entries = self.catchup_entries;
+        o.catchup_bytes = self.catchup_bytes;
         o.member = member(id);
         o.applies_apart = id.is_multiple_of(2);
         // As short as a busy machine bears.

@@ -43,7 +43,7 @@ impl StoreBuilder<Types, LogStore, MachineAdapter, tempfile::TempDir> for Builde
         let adapter = MachineAdapter::new(parts).unwrap();
         Ok((
             dir,
-            LogStore::new(wal, marker, Arc::default(), Published::new()),
+            LogStore::new(wal, marker, Arc::default(), Published::new(), Default::default()),
             adapter,
         ))
     }

@@ -123,53 +123,73 @@ impl Fill<'_> {
             path,
             cache_bytes: CACHE_BYTES,
         })?;
-        let mut versions: u64 = 0;
-        for row in Keys::of(reader)?.iter() {
-            if versions.is_multiple_of(LOOK_EVERY_ROWS) && !(self.is_wanted)() {
-                return Err(refused("given up before all of it was taken over"));
-            }
-            let (rev, value) = row?;
-            let sub = u32::try_from(rev.sub)
-                .map_err(|_| refused(format!("revision {}.{} has too many changes", rev.main, rev.sub)))?;
-            let version = Version {
-                rev: Rev::new(rev.main, sub),
-                tombstone: rev.tombstone,
-            };
-            load.add(version, decode_record(rev, value)?)?;
-            versions += 1;
-        }
-        let mut compacted = contents.compacted().unwrap_or(-1);
+        let versions = load_versions(reader, &mut load, self.is_wanted)?;
+        let mut holdings = holdings_of(&contents, load.revision(), applied.clone());
         if self.bump_revision > 0 {
-            compacted = bump(&mut load, self.bump_revision)?;
+            holdings.compacted = bump(&mut load, self.bump_revision)?;
+            holdings.revision = holdings.compacted;
         }
-        let holdings = Holdings {
-            revision: load.revision().max(compacted).max(FIRST_REVISION),
-            compacted,
-            applied: applied.clone(),
-            leases: contents.leases.iter().map(|l| (l.id, l.ttl, l.remaining_ttl)).collect(),
-            alarms: contents.alarms.iter().map(|a| (a.member_id, a.alarm)).collect(),
-            cluster: ClusterMeta {
-                version: contents.cluster_version.unwrap_or_default(),
-                downgrade: contents.downgrade.filter(|d| d.enabled).map(|d| d.target_version),
-                ..ClusterMeta::default()
-            },
-            auth: StoredAuth {
-                enabled: contents.auth.enabled,
-                revision: contents.auth.revision,
-                users: contents.auth.users,
-                roles: contents.auth.roles,
-            },
-        };
         load.finish(&holdings, contents.finished_compact.unwrap_or(-1))?;
         Ok(Restored {
             revision: holdings.revision,
-            compacted,
+            compacted: holdings.compacted,
             versions,
             leases: holdings.leases.len(),
             users: holdings.auth.users.len(),
             member_id: self.member_id,
             cluster_id: self.cluster_id,
         })
+    }
+}
+
+/// Adds every version of a file to a new store, and returns their number.
+pub(super) fn load_versions(
+    reader: &Reader,
+    load: &mut Load,
+    is_wanted: &dyn Fn() -> bool,
+) -> Result<u64, ArchiveError> {
+    let mut versions: u64 = 0;
+    for row in Keys::of(reader)?.iter() {
+        if versions.is_multiple_of(LOOK_EVERY_ROWS) && !is_wanted() {
+            return Err(refused("given up before all of it was taken over"));
+        }
+        let (rev, value) = row?;
+        let sub = u32::try_from(rev.sub)
+            .map_err(|_| refused(format!("revision {}.{} has too many changes", rev.main, rev.sub)))?;
+        let version = Version {
+            rev: Rev::new(rev.main, sub),
+            tombstone: rev.tombstone,
+        };
+        load.add(version, decode_record(rev, value)?)?;
+        versions += 1;
+    }
+    Ok(versions)
+}
+
+/// Returns what a file holds besides versions and members.
+pub(super) fn holdings_of(contents: &Contents, last_revision: i64, applied: AppliedState) -> Holdings {
+    let compacted = contents.compacted().unwrap_or(-1);
+    Holdings {
+        revision: last_revision.max(compacted).max(FIRST_REVISION),
+        compacted,
+        applied,
+        leases: contents.leases.iter().map(|l| (l.id, l.ttl, l.remaining_ttl)).collect(),
+        alarms: contents.alarms.iter().map(|a| (a.member_id, a.alarm)).collect(),
+        cluster: ClusterMeta {
+            version: contents.cluster_version.clone().unwrap_or_default(),
+            downgrade: contents
+                .downgrade
+                .clone()
+                .filter(|d| d.enabled)
+                .map(|d| d.target_version),
+            ..ClusterMeta::default()
+        },
+        auth: StoredAuth {
+            enabled: contents.auth.enabled,
+            revision: contents.auth.revision,
+            users: contents.auth.users.clone(),
+            roles: contents.auth.roles.clone(),
+        },
     }
 }
 

@@ -4,6 +4,7 @@
 //! written is not in it. Its members are those that this member knows, as in etcd: a restore replaces them.
 
 mod fill;
+mod local_snapshots;
 mod offline;
 mod recover;
 mod restore;
@@ -13,6 +14,8 @@ mod take_in;
 pub use crate::data_directory::END_MARK_FILE;
 pub use fill::Restored;
 pub use keelson_raft::LostEntries;
+pub use local_snapshots::SNAPSHOT_LIST_FILE;
+pub(crate) use local_snapshots::SnapshotList;
 pub use offline::{Verified, accept_log_loss, check, defragment, hash_of_folder, lost_entries, verify};
 pub use recover::recover;
 pub use restore::{Restore, restore};

@@ -45,7 +45,11 @@ fn open(data_dir: &Path) -> Result<Arc<Store>, ArchiveError> {
         log.check_state(&applied)
             .map_err(|error| ArchiveError::Refused(error.to_string()))?;
     }
-    Ok(InspectedStore::read(&state)?.open()?)
+    let store = InspectedStore::read(&state)?;
+    if let Some(damage) = store.damage() {
+        return Err(ArchiveError::Refused(damage.to_owned()));
+    }
+    Ok(store.open()?)
 }
 
 /// The hash of the history of keys up to a revision; 0 is the last one.
@@ -61,11 +65,17 @@ pub fn defragment(data_dir: &Path) -> Result<(), ArchiveError> {
     Ok(open(data_dir)?.reclaim()?)
 }
 
-/// Fails if the state does not open, the log is damaged, or the two do not fit together. Unlike [`verify`] it reads little
-/// of the state. It changes nothing.
+/// Fails if a start would refuse, because the state or the log has damage that it cannot repair. Unlike [`verify`] it
+/// reads little of the state. It changes nothing.
 pub fn check(data_dir: &Path) -> Result<LogReport, ArchiveError> {
-    let (log, applied) = inspect(data_dir, None)?;
-    log.check(&applied, false).map_err(|error| {
+    if let Ok((log, applied)) = inspect(data_dir, None)
+        && let Ok(report) = log.check(&applied, false)
+    {
+        return Ok(report);
+    }
+    let options = log_options(&identity_of(data_dir)?, data_dir, None);
+    let inspected = crate::data_directory::inspect(&crate::Options::new("", data_dir), &options);
+    inspected.map(|inspected| inspected.report).map_err(|error| {
         let [log, state] = ["log", "state"].map(|name| data_dir.join(name));
         ArchiveError::Refused(format!("check {} against {}: {error}", log.display(), state.display()))
     })
@@ -84,12 +94,16 @@ pub fn lost_entries(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<Lo
 /// In a group, the member can then help to elect a leader that lacks acknowledged writes. So this is only for entries
 /// that no member has any more.
 pub async fn accept_log_loss(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<LostEntries>, ArchiveError> {
+    let snapshots = super::SnapshotList::of(data_dir);
     let data_dir = data_dir.to_owned();
     let wal_dir = wal_dir.map(Path::to_owned);
     let inspected = runtime::spawn_blocking(move || inspect(&data_dir, wal_dir.as_deref())).await;
     let (log, applied) = inspected.map_err(|error| ArchiveError::Refused(error.to_string()))??;
     let lost = log.lost_entries(&applied);
     if let Some(lost) = &lost {
+        snapshots
+            .forget()
+            .map_err(|error| ArchiveError::Io("remove the list of snapshots".to_owned(), error))?;
         keelson_raft::accept_loss(log, applied)
             .await
             .map_err(|error| ArchiveError::Refused(error.to_string()))?;
@@ -101,13 +115,15 @@ pub async fn accept_log_loss(data_dir: &Path, wal_dir: Option<&Path>) -> Result<
 /// Reads the log, and how far the state has applied it.
 fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(InspectedLog, AppliedState), ArchiveError> {
     let options = log_options(&identity_of(data_dir)?, data_dir, wal_dir);
-    let log = InspectedLog::read(&options).map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    let mut log = InspectedLog::read(&options).map_err(|error| ArchiveError::Refused(error.to_string()))?;
     let state = keelson_mvcc::Options {
         path: data_dir.join("state"),
         cache_bytes: CACHE_BYTES,
     };
     let applied = keelson_mvcc::applied_state(&state)
         .map_err(|error| ArchiveError::Refused(format!("open {}: {error}", state.path.display())))?;
+    log.skip_applied_damage(&applied)
+        .map_err(|error| ArchiveError::Refused(error.to_string()))?;
     Ok((log, applied))
 }
 
@@ -139,10 +155,16 @@ pub fn verify(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Verified, Archi
     let identity = identity_of(data_dir)?;
     let state = keelson_mvcc::verify(&state_of(data_dir)?)?;
     let mut problems = state.problems.clone();
-    let log = InspectedLog::read(&log_options(&identity, data_dir, wal_dir)).and_then(|log| {
+    let log = InspectedLog::read(&log_options(&identity, data_dir, wal_dir)).and_then(|mut log| {
+        log.skip_applied_damage(&state.applied)?;
         let report = log.check(&state.applied, false)?;
         if let Some(lost) = log.lost_entries(&state.applied) {
             problems.push(format!("log: {lost}; a start gets them from the other members"));
+        } else if report.needs_repair {
+            let damage = log
+                .damage()
+                .unwrap_or_else(|| "the state lacks entries that are purged".to_owned());
+            problems.push(format!("log: {damage}; a start repairs that"));
         }
         Ok(report)
     });

@@ -3,13 +3,13 @@
 //! The file is never stored. Its length and its meta pages come first, so it is laid out once from the lengths that the
 //! index knows. Then one thread builds it and another hashes it, as fast as the client takes it.
 
-use super::{ArchiveError, Rows, contents, row_key};
+use super::{ArchiveError, Rows, SnapshotList, contents, row_key};
 use crate::status;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use keelson_bolt::etcd::{FileSink, RevKey, STORAGE_VERSION, Versions, write};
-use keelson_mvcc::{Store, Version};
+use keelson_mvcc::{AppliedState, Store, Version};
 use keelson_proto::etcdserverpb as pb;
 use keelson_raft::runtime;
 use sha2::{Digest, Sha256};
@@ -85,9 +85,14 @@ impl io::Write for Runs {
     }
 }
 
-/// Returns the file's length.
-fn build(store: &Arc<Store>, members: &[pb::Member], to: mpsc::Sender<Run>) -> Result<u64, ArchiveError> {
+/// Returns the file's length, and the state that it is of.
+fn build(
+    store: &Arc<Store>,
+    members: &[pb::Member],
+    to: mpsc::Sender<Run>,
+) -> Result<(u64, AppliedState), ArchiveError> {
     let dump = store.dump();
+    let applied = dump.holdings.applied.clone();
     let contents = contents(&dump.holdings, members);
     let mut plan = FileSink::stream(io::sink(), None)?;
     write(
@@ -110,7 +115,7 @@ fn build(store: &Arc<Store>, members: &[pb::Member], to: mpsc::Sender<Run>) -> R
     )?;
     write(&mut file, &contents, &mut Rows::new(dump))?;
     match file.end()? == layout {
-        true => Ok(layout.bytes),
+        true => Ok((layout.bytes, applied)),
         false => Err(ArchiveError::Refused(
             "the store's records are not those that its index names".into(),
         )),
@@ -134,13 +139,18 @@ fn failed(error: &dyn std::fmt::Display) -> Status {
 }
 
 /// A snapshot of the state as of now. Giving the stream up stops the work.
-pub fn open(store: Arc<Store>, members: Vec<pb::Member>, room: &Arc<Semaphore>) -> Result<SnapshotStream, Status> {
+pub fn open(
+    store: Arc<Store>,
+    members: Vec<pb::Member>,
+    room: &Arc<Semaphore>,
+    list: Arc<SnapshotList>,
+) -> Result<SnapshotStream, Status> {
     let permit = room
         .clone()
         .try_acquire_owned()
         .map_err(|_| status::too_many_requests())?;
     let (pieces, stream) = mpsc::channel(PIECES_WAITING_MAX);
-    tokio::spawn(run(store, members, pieces, permit));
+    tokio::spawn(run(store, members, pieces, permit, list));
     Ok(ReceiverStream::new(stream).boxed())
 }
 
@@ -160,7 +170,13 @@ async fn give(pieces: &Pieces, piece: Result<pb::SnapshotResponse, Status>) -> b
     }
 }
 
-async fn run(store: Arc<Store>, members: Vec<pb::Member>, pieces: Pieces, permit: OwnedSemaphorePermit) {
+async fn run(
+    store: Arc<Store>,
+    members: Vec<pb::Member>,
+    pieces: Pieces,
+    permit: OwnedSemaphorePermit,
+    list: Arc<SnapshotList>,
+) {
     let began = Instant::now();
     let ((built, to_hash), (hashed, to_send)) = (mpsc::channel(RUNS_WAITING_MAX), mpsc::channel(RUNS_WAITING_MAX));
     let building = runtime::spawn_aside("snapshot", move || build(&store, &members, built));
@@ -169,7 +185,11 @@ async fn run(store: Arc<Store>, members: Vec<pb::Member>, pieces: Pieces, permit
     // Without the checksum, no client takes what it has for a snapshot.
     let last = match (building.await, hashing.await) {
         _ if !is_taken => return,
-        (Ok(Ok(total_bytes)), Ok(sum)) => {
+        (Ok(Ok((total_bytes, applied))), Ok(sum)) => {
+            let checksum = sum.clone();
+            if let Ok(Err(error)) = runtime::spawn_blocking(move || list.record(&checksum, &applied)).await {
+                tracing::warn!(%error, "this snapshot is not recorded, and will not serve for repairs");
+            }
             tracing::info!(
                 total_bytes,
                 took_ms = began.elapsed().as_millis() as u64,

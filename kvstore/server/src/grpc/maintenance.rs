@@ -63,6 +63,7 @@ impl pb::maintenance_server::Maintenance for Services {
             self.core.store.clone(),
             self.core.cluster.members(),
             &self.core.snapshots,
+            self.core.snapshot_list.clone(),
         )
         .map(Response::new)
     }

@@ -60,6 +60,9 @@ pub fn no_alarm(core: &Core, unwanted: pb::AlarmType) -> Result<(), String> {
 
 /// One read of the store itself: whoever asks for health needs no user.
 pub async fn read(core: &Core, serializable: bool) -> Result<(), String> {
+    if !serializable {
+        core.metrics.stalls.check()?;
+    }
     let reading = async {
         if !serializable {
             core.barrier().await?;

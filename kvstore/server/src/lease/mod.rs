@@ -82,7 +82,8 @@ impl Lessor {
         if seeded!(LeaseOnWallClock) {
             return SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         }
-        self.origin.elapsed()
+        // A stalled disk may keep renewals from being served.
+        self.origin.elapsed().saturating_sub(self.metrics.stalls.lost_time())
     }
 
     fn observe(&self, change: LeaseChange) {
@@ -262,5 +263,28 @@ async fn checkpoint(core: &Core, remainders: Vec<(i64, i64)>) {
     });
     if let Err(error) = core.log.propose(command.encode()).await {
         tracing::warn!(%error, "write down what is left of leases");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use keelson_mvcc::MemoryDisk;
+
+    #[test]
+    fn no_lease_expires_while_the_disk_stalls() {
+        let metrics = Arc::new(Metrics::new(false).unwrap());
+        let store = Store::open_in_memory(&MemoryDisk::default()).unwrap();
+        let lessor = Lessor::start(&store, Duration::ZERO, Duration::from_secs(300), metrics.clone());
+        lessor.lead(1, &store);
+        let expired = || lessor.inner.lock().book.expired(lessor.now(), 1);
+        metrics.stalls.watch_log(|| {
+            lessor.observe(LeaseChange::Granted { id: 7, ttl_seconds: 3 });
+            std::thread::sleep(Duration::from_millis(5100));
+            assert!(metrics.stalls.check().is_err() && expired().is_empty());
+        });
+        assert!(metrics.stalls.check().is_ok() && expired().is_empty());
+        std::thread::sleep(Duration::from_secs(3));
+        assert_eq!(expired(), [7]);
     }
 }

@@ -57,6 +57,11 @@ pub async fn render(core: Arc<Core>) -> Option<String> {
 fn damage(core: &Core, page: &mut Page) {
     page.gauge("keelson_datastore_damaged", flag(core.damage().is_some()));
     page.gauge("keelson_datastore_recovering", flag(core.is_recovering()));
+    page.counter("keelson_datastore_repairs_total", core.completed_repairs());
+    page.gauge(
+        "keelson_datastore_disk_stalled",
+        flag(core.metrics.stalls.check().is_err()),
+    );
     page.gauge(
         "keelson_datastore_last_scrub_timestamp_seconds",
         signed(core.scrubs.last_finished.get()),

@@ -1,7 +1,8 @@
 //! The log's disk with a stopwatch.
 
+use crate::stall::Stalls;
 use keelson_metrics::{Counter, Histogram, SECONDS};
-use keelson_raft::{Disk, OsDisk};
+use keelson_raft::{Disk, DiskLatency, OsDisk};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -28,21 +29,27 @@ impl LogTimes {
 /// The machine's disk, timed.
 pub struct TimedDisk {
     pub times: Arc<LogTimes>,
+    pub stalls: Arc<Stalls>,
     /// `unsafe-no-fsync`: a sync does nothing.
     pub no_sync: bool,
 }
 
 impl Disk for TimedDisk {
+    fn latency(&self) -> DiskLatency {
+        self.stalls.latency()
+    }
+
     fn write_at(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
         let begun = Instant::now();
-        let outcome = file.write_all_at(bytes, offset);
+        let outcome = self.stalls.watch_log(|| file.write_all_at(bytes, offset));
         self.times.write_seconds.observe_seconds(begun.elapsed());
         self.times.written_bytes.add(bytes.len() as u64);
         outcome
     }
 
     fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
-        OsDisk.write_end_mark(file, bytes, sync && !self.no_sync)
+        self.stalls
+            .watch_log(|| OsDisk.write_end_mark(file, bytes, sync && !self.no_sync))
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
@@ -50,7 +57,8 @@ impl Disk for TimedDisk {
             return Ok(());
         }
         let begun = Instant::now();
-        let outcome = file.sync_data();
+        let outcome = self.stalls.watch_log(|| file.sync_data());
+        self.stalls.note_sync(begun.elapsed());
         self.times.sync_seconds.observe_seconds(begun.elapsed());
         outcome
     }

@@ -20,6 +20,7 @@ pub use keelson_metrics::process::resident_bytes;
 pub use keelson_metrics::{Counter, Exponential, Gauge, Histogram, SECONDS};
 pub use log::{MeteredLog, count_leaders};
 
+use crate::stall::{Stalls, Writer};
 use health::HealthCounts;
 use keelson_mvcc::{Commit, LeaseChange, Store};
 use parking_lot::Mutex;
@@ -48,6 +49,7 @@ pub struct Metrics {
     pub calls: Calls,
     pub health: HealthCounts,
     pub log: Arc<LogTimes>,
+    pub stalls: Arc<Stalls>,
     pub raft: RaftCounts,
     pub watch: WatchTimes,
     pub leases: LeaseCounts,
@@ -119,6 +121,7 @@ impl Metrics {
     pub fn log_disk(&self, no_sync: bool) -> Arc<dyn keelson_raft::Disk> {
         Arc::new(TimedDisk {
             times: self.log.clone(),
+            stalls: self.stalls.clone(),
             no_sync,
         })
     }
@@ -131,9 +134,13 @@ impl Metrics {
             let took = now - std::mem::replace(&mut *last.lock(), now);
             match moment {
                 Commit::Executed { op, success } => metrics.requests.applied(op, success, took),
-                Commit::Ends => metrics.store.commit_seconds.observe_seconds(took),
+                Commit::Begins => metrics.stalls.begin(Writer::State),
+                Commit::Ends => {
+                    metrics.stalls.end(Writer::State);
+                    metrics.store.commit_seconds.observe_seconds(took);
+                }
                 Commit::InstallEnds => metrics.store.install_seconds.observe_seconds(took),
-                Commit::Opens | Commit::Begins | Commit::InstallBegins => {}
+                Commit::Opens | Commit::InstallBegins => {}
             }
         });
     }
@@ -145,6 +152,7 @@ impl Metrics {
             calls: Calls::new(extensive)?,
             health: HealthCounts::default(),
             log: LogTimes::new(),
+            stalls: Arc::default(),
             raft: RaftCounts::default(),
             requests: Default::default(),
             watch: WatchTimes {

@@ -393,6 +393,10 @@ impl Transport for Members {
         call!(self, to, true, snapshot(request))
     }
 
+    async fn repair(&self, to: u64, request: pb::RepairRequest) -> Result<pb::RepairResponse, TransportError> {
+        call!(self, to, true, repair(request))
+    }
+
     async fn beat(&self, to: u64, request: pb::AppendRequest) -> Result<pb::AppendResponse, TransportError> {
         call!(self, to, false, beat(request))
     }

@@ -72,17 +72,11 @@ pub fn serve(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
-    let service = PeerServer::new(PeerService::new(handler, core, members))
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let grpc = tonic::service::Routes::new(service).into_axum_router();
-    let split = Split::of(grpc, pages::router(core.clone()));
-    let limits = ConnectionLimits::new(&Limits {
-        concurrent_streams: STREAMS_MAX,
-        keepalive_interval: KEEPALIVE_INTERVAL,
-        keepalive_timeout: KEEPALIVE_TIMEOUT,
-        ..Limits::default()
-    });
+    let split = routes(
+        PeerService::new(handler, Arc::downgrade(core), members),
+        pages::router(core.clone()),
+    );
+    let limits = connection_limits();
     if let Some(offers) = members.offers() {
         let lending = lend::run(offers, split.clone(), tasks.clone(), stop.clone());
         core.threads.raft.spawn(tasks.track_future(lending).boxed());
@@ -102,6 +96,58 @@ pub fn serve(
             .boxed(),
         );
     }
+}
+
+/// Serves copies to other members until `start` returns, which is waiting for a repair. The ports are then closed.
+pub async fn serve_repairs<T>(
+    ports: Vec<Bound>,
+    peers: &Peers,
+    handler: PeerHandler,
+    members: &Arc<Members>,
+    start: impl Future<Output = T>,
+) -> T {
+    let pages = axum::Router::new().fallback(async || {
+        (
+            http::StatusCode::SERVICE_UNAVAILABLE,
+            "the member is repairing its files\n",
+        )
+    });
+    let split = routes(PeerService::new(handler, std::sync::Weak::new(), members), pages);
+    let stop = CancellationToken::new();
+    let listeners = ports.into_iter().map(|port| {
+        let audience = Audience::Members(peers.caller_check.clone());
+        listener::run(
+            port,
+            split.clone(),
+            connection_limits(),
+            audience,
+            Default::default(),
+            stop.clone(),
+        )
+    });
+    let starting = async {
+        let _stop_afterwards = stop.clone().drop_guard();
+        start.await
+    };
+    futures::future::join(starting, futures::future::join_all(listeners))
+        .await
+        .0
+}
+
+fn routes(service: PeerService, pages: axum::Router) -> Split {
+    let service = PeerServer::new(service)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    Split::of(tonic::service::Routes::new(service).into_axum_router(), pages)
+}
+
+fn connection_limits() -> ConnectionLimits {
+    ConnectionLimits::new(&Limits {
+        concurrent_streams: STREAMS_MAX,
+        keepalive_interval: KEEPALIVE_INTERVAL,
+        keepalive_timeout: KEEPALIVE_TIMEOUT,
+        ..Limits::default()
+    })
 }
 
 /// The one mapping of causes to codes, and back.

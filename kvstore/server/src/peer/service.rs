@@ -18,10 +18,10 @@ pub struct PeerService {
 }
 
 impl PeerService {
-    pub fn new(handler: PeerHandler, core: &Arc<Core>, members: &Arc<Members>) -> PeerService {
+    pub fn new(handler: PeerHandler, core: Weak<Core>, members: &Arc<Members>) -> PeerService {
         PeerService {
             handler,
-            core: Arc::downgrade(core),
+            core,
             members: Arc::downgrade(members),
         }
     }
@@ -118,6 +118,14 @@ impl Peer for PeerService {
     ) -> Result<Response<pb::ReadIndexResponse>, Status> {
         let answer = self.handler.read_index(request.into_inner()).await;
         answer.map(Response::new).map_err(to_status)
+    }
+
+    async fn repair(&self, request: Request<pb::RepairRequest>) -> Result<Response<pb::RepairResponse>, Status> {
+        self.handler
+            .repair(request.into_inner())
+            .await
+            .map(Response::new)
+            .map_err(to_status)
     }
 
     async fn ask(&self, request: Request<pb::AskRequest>) -> Result<Response<pb::AskResponse>, Status> {

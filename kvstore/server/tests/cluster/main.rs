@@ -13,6 +13,7 @@ mod leases;
 mod logged;
 mod lost_log_end;
 mod membership;
+mod repair;
 mod snapshots;
 mod space;
 mod starts;

@@ -61,6 +61,43 @@ pub fn largest(root: &Path, part: &str) -> PathBuf {
         .unwrap()
 }
 
+/// Returns a value that does not compress, so that it can be found in the files.
+pub fn value(number: u64) -> Vec<u8> {
+    use rand::{Rng, SeedableRng};
+    let mut random = rand::rngs::StdRng::seed_from_u64(number);
+    (0..1000).map(|_| random.random()).collect()
+}
+
+/// Zeroes `length` bytes from the middle of [`value`] on, in the log (`wal`) or the tables (`sst`).
+pub fn spoil_value(root: &Path, extension: &str, number: u64, length: usize) {
+    let part = &value(number)[500..516];
+    let paths = list(root)
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|end| end == extension));
+    let find = |path: PathBuf| {
+        Some((
+            root.join(&path),
+            content(&root.join(path))
+                .windows(part.len())
+                .position(|bytes| bytes == part)?,
+        ))
+    };
+    let (path, offset) = paths.into_iter().find_map(find).unwrap();
+    File::options()
+        .write(true)
+        .open(path)
+        .unwrap()
+        .write_all_at(&vec![0; length], offset as u64)
+        .unwrap();
+}
+
+/// Returns whether a repair has kept damaged files.
+pub fn has_files_set_aside(root: &Path) -> bool {
+    list(root)
+        .iter()
+        .any(|path| path.to_string_lossy().contains(".damaged-"))
+}
+
 /// A way in which a disk damages a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {

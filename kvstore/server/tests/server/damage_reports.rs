@@ -12,7 +12,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tonic::Status;
 
-const KEYS: u64 = 100;
+pub const KEYS: u64 = 100;
 const NOT_SCRUBBED: &str = "keelson_datastore_last_scrub_timestamp_seconds 0\n";
 
 #[derive(Clone, Copy, Debug)]
@@ -96,14 +96,14 @@ impl Operation {
 }
 
 /// Returns the directory of a stopped member, whose values are in one table and in the log.
-async fn filled() -> TempDir {
+pub async fn filled() -> TempDir {
     let (directory, server) = ours::start().await;
     fill(&server, 0..KEYS).await;
     server.shutdown().await;
     directory
 }
 
-async fn wait_until(condition: impl AsyncFn() -> bool) {
+pub async fn wait_until(condition: impl AsyncFn() -> bool) {
     let waiting = async {
         while !condition().await {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -112,7 +112,7 @@ async fn wait_until(condition: impl AsyncFn() -> bool) {
     tokio::time::timeout(plain::BOUND, waiting).await.unwrap();
 }
 
-async fn wait_for_scrub(server: &Server) {
+pub async fn wait_for_scrub(server: &Server) {
     wait_until(async || !server.kv().metrics().await.unwrap().contains(NOT_SCRUBBED)).await;
 }
 
@@ -162,18 +162,20 @@ async fn every_operation_that_meets_damage_fails_and_reports_it() {
 }
 
 #[tokio::test]
-async fn the_scrub_reports_a_damaged_state_and_repairs_the_log_and_the_identity() {
+async fn what_the_scrub_finds_is_repaired_unless_values_are_lost() {
     let original = filled().await;
     let mut started = Vec::new();
     for file in [".sst", "MANIFEST", "CURRENT", ".wal", "identity.json"] {
         for harm in [Harm::Delete, Harm::CutInHalf, Harm::ZeroSecondHalf] {
             let copy = files::copy(original.path());
             let server = Server::start(ours::options(copy.path())).await.unwrap();
+            server.kv().range(get("key-0")).await.unwrap();
             // The scrub's task is on this test's thread, and its delay begins only when the start has returned.
             harm.apply(&files::largest(copy.path(), file));
             started.push((
                 format!("{file} {harm:?}"),
-                [".wal", "identity.json"].contains(&file),
+                // A deleted table is still open.
+                file != ".sst" || harm == Harm::Delete,
                 copy,
                 server,
             ));
@@ -186,7 +188,7 @@ async fn the_scrub_reports_a_damaged_state_and_repairs_the_log_and_the_identity(
             metrics.contains("keelson_datastore_scrubs_with_damage_total 1\n"),
             "{case}"
         );
-        wait_until(async || !server.kv().is_repairing_log()).await;
+        wait_until(async || !server.kv().is_repairing() || server.kv().repair_obstacle().is_some()).await;
         assert_reports(&server, !is_repaired, &case).await;
         server.shutdown().await;
         if is_repaired {

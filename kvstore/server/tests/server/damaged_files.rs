@@ -4,7 +4,7 @@ use crate::common::files::{self, Harm};
 use crate::common::ours;
 use crate::common::requests::{everything, put};
 use keelson_kvstore::{Server, archive};
-use rand::{Rng, SeedableRng};
+
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -12,9 +12,11 @@ use std::time::SystemTime;
 /// Writes values that do not compress, so that most of a table's bytes are in its data blocks.
 pub async fn fill(server: &Server, numbers: Range<u64>) {
     for number in numbers {
-        let mut random = rand::rngs::StdRng::seed_from_u64(number);
-        let value: Vec<u8> = (0..1000).map(|_| random.random()).collect();
-        server.kv().put(put(&format!("key-{number}"), value)).await.unwrap();
+        server
+            .kv()
+            .put(put(&format!("key-{number}"), files::value(number)))
+            .await
+            .unwrap();
     }
 }
 

@@ -22,6 +22,7 @@ mod member;
 mod metrics;
 mod plain;
 mod reflection;
+mod repair;
 mod restore;
 mod script;
 mod snapshots;

@@ -148,6 +148,6 @@ async fn a_snapshot_is_sent_in_pieces_and_leaves_nothing() {
         .map(|e| e.unwrap().file_name())
         .collect();
     names.sort_unstable();
-    assert_eq!(names, ["identity.json", "log", "log-end", "state"]);
+    assert_eq!(names, ["identity.json", "log", "log-end", "snapshots.json", "state"]);
     server.shutdown().await;
 }
