@@ -15,7 +15,8 @@ pub(super) fn lasts_ms(kind: Kind) -> std::ops::Range<u64> {
         Kind::Leader | Kind::Defrag => 10..100,
         Kind::FsyncError => 1000..4000,
         Kind::FsyncLie => 1000..3000,
-        Kind::BitFlip => 500..1000,
+        Kind::BitFlip | Kind::LogCut => 500..1000,
+        Kind::FsyncStall => 7000..12_000,
         Kind::DiskFull => 3000..10_000,
         Kind::Churn | Kind::Snapshot => 5000..12_000,
         Kind::KillApiserver => 10..3000,
@@ -59,6 +60,11 @@ pub(super) fn draw(rng: &mut StdRng, kind: Kind, nodes: usize) -> Fault {
             delay_ms: rng.random_range(20..400),
         },
         Kind::FsyncLie => Fault::FsyncLie { node: one(rng, nodes) },
+        Kind::FsyncStall => Fault::FsyncStall(few(rng, nodes)),
+        Kind::LogCut => Fault::LogCut {
+            node: one(rng, nodes),
+            seed: rng.random(),
+        },
         Kind::DiskFull => Fault::DiskFull(any(rng, nodes)),
         Kind::Clock => clock(rng, nodes),
         Kind::Churn => Fault::Churn {

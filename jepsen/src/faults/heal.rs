@@ -1,6 +1,6 @@
 //! Undoes whatever the faults have left, and waits until the cluster is what it was.
 
-use super::act::{mend, rejoin};
+use super::act::{check_whole, mend, rejoin};
 use super::scene::{Scene, until};
 use super::step::Return;
 use crate::world::{Skew, State, WorldError};
@@ -53,5 +53,6 @@ fn healthy(scene: &Scene, node: usize) -> Result<(), String> {
         scene.world.start_member(node).map_err(|e| e.to_string())?;
         return Err(format!("ended: {status}"));
     }
-    scene.world.health(node)
+    scene.world.health(node)?;
+    check_whole(&scene.world, node).map(drop)
 }

@@ -66,7 +66,7 @@ kinds! {
     Defrag = "defrag",
     /// A member is cut off until the others' logs begin after its own.
     Snapshot = "snapshot",
-    /// Bits flip in the files of one member; it is replaced when it notices.
+    /// Bits flip in the files of one member. Keelson must repair them, and etcd is replaced when it notices.
     BitFlip = "bit-flip",
     /// SIGKILL of API servers, and a start later.
     KillApiserver = "kill-apiserver",
@@ -84,6 +84,10 @@ kinds! {
     PauseControllerManager = "pause-controller-manager",
     /// Controller managers that reach no API server.
     CutControllerManager = "cut-controller-manager",
+    /// The end of one member's log is truncated, zeroed or deleted, and the member must get it back.
+    LogCut = "log-cut",
+    /// The syncs of one member do not return.
+    FsyncStall = "fsync-stall",
 }
 
 /// How much of a cluster a run has; each layer includes those before it.
@@ -132,6 +136,7 @@ impl Kind {
         }
         match (self, target) {
             (Kind::Clock, Target::Etcd(_)) => Some("Go asks the kernel for the time, where no shim is"),
+            (Kind::LogCut, Target::Etcd(_)) => Some("it does not recover the end of its log"),
             _ => None,
         }
     }
@@ -212,7 +217,7 @@ mod tests {
         assert_eq!(choose(&words("all"), 1, &ours, Layer::Controllers).unwrap(), Kind::ALL);
         assert_eq!(
             choose(&words("all"), 1, &etcd, Layer::Controllers).unwrap().len(),
-            Kind::ALL.len() - 1
+            Kind::ALL.len() - 2
         );
         assert!(
             choose(&words("clock"), 1, &etcd, Layer::Controllers)

@@ -84,6 +84,11 @@ pub enum Fault {
         node: usize,
     },
     DiskFull(Victims),
+    FsyncStall(Victims),
+    LogCut {
+        node: usize,
+        seed: u64,
+    },
     Clock {
         victims: Victims,
         offset_ms: i64,
@@ -144,6 +149,8 @@ impl Fault {
             Fault::FsyncError(_) => Kind::FsyncError,
             Fault::FsyncSlow { .. } => Kind::FsyncSlow,
             Fault::FsyncLie { .. } => Kind::FsyncLie,
+            Fault::FsyncStall(_) => Kind::FsyncStall,
+            Fault::LogCut { .. } => Kind::LogCut,
             Fault::DiskFull(_) => Kind::DiskFull,
             Fault::Clock { .. } => Kind::Clock,
             Fault::Churn { .. } => Kind::Churn,

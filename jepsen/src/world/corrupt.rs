@@ -1,4 +1,4 @@
-//! Bits that flip in files at rest.
+//! Bits that flip in files at rest, and logs that lose their end.
 
 use super::extents;
 use rand::rngs::StdRng;
@@ -50,6 +50,29 @@ pub(super) fn flip(
         }
     }
     Ok(done)
+}
+
+/// Truncates, zeroes or deletes the end of the newest log segment, and says how.
+pub(super) fn cut_log(directory: &Path, seed: u64) -> io::Result<String> {
+    let mut files = Vec::new();
+    list(directory, &mut files)?;
+    let newest = files
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|end| end == "wal"))
+        .max()
+        .ok_or(io::ErrorKind::NotFound)?;
+    let file = File::options().read(true).write(true).open(&newest)?;
+    let size = file.metadata()?.len();
+    let mut bytes = vec![0; extents::data(&file)?.last().map_or(0, |part| part.end.min(size)) as usize];
+    file.read_exact_at(&mut bytes, 0)?;
+    let mut rng = StdRng::seed_from_u64(seed);
+    let kept = rng.random_range(0..=bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0)) as u64;
+    file.set_len(kept)?;
+    match rng.random_range(0..3) {
+        0 => Ok(format!("truncated at {kept}")),
+        1 => file.set_len(size).map(|()| format!("zeroed from {kept}")),
+        _ => std::fs::remove_file(newest).map(|()| "deleted".to_owned()),
+    }
 }
 
 /// Where the byte number `at` is, all parts taken one after another.

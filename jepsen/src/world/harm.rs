@@ -170,6 +170,16 @@ impl World {
         Ok(())
     }
 
+    /// Takes the end from the log of a member, which is killed for it, and says how.
+    ///
+    /// # Errors
+    /// Those of the system, and when there is no log.
+    pub fn cut_log(&self, node: usize, seed: u64) -> Result<String, WorldError> {
+        let mut member = self.lock(node);
+        member.kill();
+        corrupt::cut_log(&member.data(), seed).doing(|| format!("cut the log of member {node}"))
+    }
+
     /// Flips bits in the files of a member, which is killed for it. Returns the files and offsets, in the order of the
     /// flips.
     ///

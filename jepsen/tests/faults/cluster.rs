@@ -101,3 +101,43 @@ fn flipped_bits_are_noticed_or_harmless_and_a_member_that_lost_its_mind_is_repla
         assert!(stage.get(node, "key49").unwrap().is_some());
     }
 }
+
+#[test]
+fn a_cut_log_is_recovered_and_a_stalled_leader_is_replaced() {
+    let stage = Stage::set(&[Kind::LogCut, Kind::FsyncStall], &[]);
+    stage.put(1, "key", "value").unwrap();
+    let records = std::thread::scope(|scope| {
+        let playing = scope.spawn(|| {
+            stage.play([
+                (Fault::FsyncStall(Victims::Leader), 8000),
+                (Fault::LogCut { node: 2, seed: 1 }, 100),
+            ])
+        });
+        // Only a leader that has something to write stalls.
+        for node in (1..=3).cycle().take_while(|_| !playing.is_finished()) {
+            drop(stage.put(node, "load", "value"));
+            std::thread::sleep(std::time::Duration::from_millis(100));
+        }
+        playing.join().unwrap()
+    });
+    let stall_end = named(&records, Phase::End, "fsync-stall")[0];
+    assert!(
+        named(&records, Phase::Effect, "leader-change")
+            .iter()
+            .any(|change| change.time_ns < stall_end.time_ns),
+        "{}",
+        told(&records)
+    );
+    assert!(
+        std::fs::read_to_string(stage.world.log(stall_end.nodes[0]))
+            .unwrap()
+            .contains("the disk has stalled")
+    );
+    assert_eq!(
+        named(&records, Phase::Effect, "log-recovered").len(),
+        1,
+        "{}",
+        told(&records)
+    );
+    assert_eq!(stage.get(2, "key").unwrap().as_deref(), Some("value"));
+}

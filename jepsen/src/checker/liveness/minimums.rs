@@ -60,6 +60,7 @@ fn effects_of(kind: &str) -> &'static [&'static str] {
         "leader" => &["leader-change"],
         "snapshot" => &["snapshot-install"],
         "churn" => &["replaced"],
+        "log-cut" => &["log-recovered"],
         "bit-flip" => &["flips-noticed", "flips-harmless"],
         _ => &[],
     }

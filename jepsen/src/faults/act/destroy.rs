@@ -4,7 +4,7 @@
 use super::process::lost;
 use crate::faults::scene::{Act, Scene, Ward, lock, until};
 use crate::faults::step::Return;
-use crate::world::{State, SyncFault};
+use crate::world::{State, SyncFault, Target};
 use serde_json::{Value, json};
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
@@ -85,7 +85,7 @@ pub(super) fn lie(act: &Act<'_>, node: usize) {
     act.end(&[node], json!({"error": error.or(replaced.err())}));
 }
 
-/// Bits flip in the files of a member that is down. It is to refuse them, or to hold what the others hold.
+/// Bits flip in the files of a member that is down. Keelson must repair them. etcd must refuse them or be unharmed.
 pub(super) fn flip(act: &Act<'_>, node: usize, flips: usize, seed: u64) {
     let Some((ward, _alone)) = take(act, node) else { return };
     let places = match act.world().flip_bits(node, flips, seed) {
@@ -101,6 +101,9 @@ pub(super) fn flip(act: &Act<'_>, node: usize, flips: usize, seed: u64) {
     };
     act.begin(&[node], json!({"places": places}));
     act.last();
+    if let Target::Keelson(_) = act.world().spec().target {
+        return super::damage::await_repair(act, node, ["flips-noticed", "flips-harmless"]);
+    }
     let noticed = act
         .world()
         .start_member(node)

@@ -2,6 +2,7 @@
 //! everything is to stop.
 
 mod cluster;
+mod damage;
 mod destroy;
 mod disk;
 mod kube;
@@ -9,6 +10,7 @@ mod network;
 mod process;
 mod upkeep;
 
+pub(super) use damage::check_whole;
 pub(super) use destroy::rejoin;
 pub(super) use kube::mend;
 
@@ -35,6 +37,9 @@ pub(super) fn run(act: &Act<'_>) {
         Fault::SlowDisk { .. } => disk::slow(act),
         Fault::FsyncError(victims) => disk::sync_error(act, victims),
         Fault::FsyncSlow { victims, delay_ms } => disk::sync_slow(act, victims, *delay_ms),
+        // The delay outlasts the fault, whose end releases the syncs.
+        Fault::FsyncStall(victims) => disk::sync_slow(act, victims, 10 * act.step.for_ms),
+        Fault::LogCut { node, seed } => damage::cut_log(act, *node, *seed),
         Fault::DiskFull(victims) => disk::full(act, victims),
         Fault::FsyncLie { node } => destroy::lie(act, *node),
         Fault::BitFlip { node, flips, seed } => destroy::flip(act, *node, *flips, *seed),
