@@ -60,7 +60,7 @@ async fn follow(sources: &mut Sources, proxy: &Arc<Proxy>, mut ports: Ports) {
                 .backends
                 .add(&plan.services, &|service| slices.store().by_index(BY_SERVICE, service));
         }
-        proxy.table.store(Arc::new(std::mem::take(&mut plan.table)));
+        proxy.set_table(std::mem::take(&mut plan.table));
         let mut changed = std::pin::pin!(sources.watcher.wait());
         if !plan.in_use {
             proxy.backends.retain(&plan.services);

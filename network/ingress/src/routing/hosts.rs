@@ -43,6 +43,14 @@ impl<T: Default> Hosts<T> {
         maps.into_iter().flat_map(HashMap::values_mut).chain(&mut self.any)
     }
 
+    /// Returns every value.
+    pub fn values(&self) -> impl Iterator<Item = &T> {
+        [&self.exact, &self.one_label, &self.many_labels]
+            .into_iter()
+            .flat_map(HashMap::values)
+            .chain(&self.any)
+    }
+
     /// The values that match a lower-case name, most specific first, each with the number of literal characters.
     pub fn matching<'a>(&'a self, host: &str) -> impl Iterator<Item = (usize, &'a T)> {
         let suffixes = host

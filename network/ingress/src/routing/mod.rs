@@ -35,6 +35,24 @@ pub struct Table {
 }
 
 impl Table {
+    /// Returns the origin of every rule for HTTP, some of them more than once.
+    pub fn origins(&self) -> impl Iterator<Item = &rule::Origin> {
+        // All sites that serve Ingresses share them.
+        let ingresses = self
+            .sites
+            .values()
+            .map(|site| &*site.ingresses)
+            .find(|routes| !routes.0.is_empty());
+        let all = self
+            .sites
+            .values()
+            .flat_map(|site| site.listeners.values())
+            .chain(ingresses);
+        all.flat_map(|routes| routes.0.values())
+            .flatten()
+            .map(|route| &*route.rule.origin)
+    }
+
     /// The site of a connection that arrived at `local`.
     pub fn site(&self, local: SocketAddr) -> Option<&Site> {
         let own = self.sites.get(&(Some(local.ip()), local.port()));

@@ -4,12 +4,15 @@ use super::body::Reply;
 use super::front::Client;
 use super::{Proxy, headers};
 use crate::limits::{ACCESS_LOG_BYTES_MAX, LOG_FIELD_BYTES_MAX, LOG_LINES_WAITING_MAX, PATH_SHOWN_BYTES_MAX};
+use crate::routing::Table;
 use crate::routing::config::Config;
 use crate::routing::rule::{Origin, Rule};
 use http::request::Parts;
 use http::{HeaderValue, Response, header};
 use keelson_metrics::{Counter, Exponential, Family, Histogram, Registry};
 use keelson_stdx::{LogFile, Rotation};
+use parking_lot::RwLock;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, mpsc};
@@ -39,6 +42,8 @@ pub struct Observer {
     request_sizes: Arc<Family<Histogram>>,
     response_sizes: Arc<Family<Histogram>>,
     dropped: Arc<Counter>,
+    /// The names of the Ingresses and routes that are served, by namespace. Only these have series.
+    served: RwLock<HashMap<String, HashSet<String>>>,
     path: PathBuf,
     /// To the thread that writes the log. It starts with the first line.
     lines: OnceLock<mpsc::SyncSender<String>>,
@@ -71,6 +76,7 @@ impl Observer {
             registry,
             path,
             lines: OnceLock::new(),
+            served: RwLock::default(),
         }
     }
 
@@ -104,6 +110,32 @@ impl Observer {
             tracing::warn!(%error, "cannot start the access log of the ingress");
         }
         sender
+    }
+}
+
+fn is_served(served: &HashMap<String, HashSet<String>>, [namespace, name]: [&str; 2]) -> bool {
+    name.is_empty() || served.get(namespace).is_some_and(|names| names.contains(name))
+}
+
+impl Proxy {
+    /// Routes by this table from now on, and drops the series of the objects that it no longer has.
+    pub fn set_table(&self, table: Table) {
+        let mut served = HashMap::<_, HashSet<_>>::new();
+        if table.config.metrics {
+            for origin in table.origins() {
+                served
+                    .entry(origin.namespace.clone())
+                    .or_default()
+                    .insert(origin.name.clone());
+            }
+        }
+        let observer = &self.observer;
+        *observer.served.write() = served;
+        self.table.store(Arc::new(table));
+        let served = observer.served.read();
+        observer
+            .registry
+            .forget(["namespace", "ingress"], &|object| !is_served(&served, object));
     }
 }
 
@@ -226,7 +258,11 @@ impl Drop for Record {
             path,
         } = &*self.origin;
         let (received, sent) = (self.request_bytes, self.response_bytes);
-        if self.is_measured {
+        // A request may outlast its Ingress.
+        if self.is_measured
+            && let served = observer.served.read()
+            && is_served(&served, [namespace, name])
+        {
             let labels = [
                 namespace,
                 name,

@@ -145,4 +145,11 @@ async fn requests_are_logged_and_counted() {
             "{page}"
         );
     }
+
+    f.apply(&[ingress("quiet/ Prefix a", &[]), settings(&[("enable-metrics", "true")])]);
+    let page = f.options.metrics.render();
+    assert_eq!(
+        ["h", "quiet", ""].map(|name| page.contains(&format!("ingress=\"{name}\""))),
+        [false, true, true]
+    );
 }

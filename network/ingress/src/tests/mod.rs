@@ -119,7 +119,7 @@ impl Fixture {
         for service in plan.services.keys() {
             self.endpoints(service, &[(if service.ends_with('a') { self.a } else { self.b }, true)]);
         }
-        self.proxy.table.store(Arc::new(std::mem::take(&mut plan.table)));
+        self.proxy.set_table(std::mem::take(&mut plan.table));
         plan
     }
 
