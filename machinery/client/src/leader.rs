@@ -130,6 +130,7 @@ impl LeaderElection {
 
     /// As [`LeaderElection::run`], but the Lease lasts 4 s, and up to `lease_duration` while the server is slow. If it runs out,
     /// [`Leadership::holds`] is false and guarded requests wait until it is renewed or lost. It needs the right to watch the Lease.
+    /// A `lease_duration` of 30 seconds or more lengthens the Lease and the time between renewals in proportion.
     pub async fn run_quickly<Fut: Future<Output = ()> + Send>(
         &self,
         client: Client,

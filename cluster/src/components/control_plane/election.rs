@@ -15,6 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a stopping node tries to release its Leases. Without a quorum it cannot.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The Leases of the less urgent tasks last 12 seconds and are renewed every 3, because each renewal wears the disks.
+const COLD_LEASE_MAX: Duration = Duration::from_secs(45);
 
 type Task = dyn Fn(Leadership) -> BoxFuture<'static, Result<()>> + Send + Sync;
 
@@ -142,7 +144,10 @@ impl Context {
 
     fn keep_elected(&self, name: &'static str, lease: &str, standby: Standby, task: Arc<Task>) {
         let Some(master) = self.master.clone() else { return };
-        let election = LeaderElection::new("kube-system", lease, &identity(&self.state.node_name));
+        let mut election = LeaderElection::new("kube-system", lease, &identity(&self.state.node_name));
+        if let Standby::Cold = standby {
+            election.lease_duration = COLD_LEASE_MAX;
+        }
         self.supervisor.keep(name, move |stop| {
             let master = master.clone();
             let election = election.clone();

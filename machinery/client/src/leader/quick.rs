@@ -5,12 +5,15 @@
 use super::{LeaderElection, Leadership, Observed, holder};
 use crate::{Api, Informer, ListParams};
 use k8s_openapi::api::coordination::v1::Lease;
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-const TERM_MIN: Duration = Duration::from_secs(4);
-/// Between renewals. The leader also stops this long before its Lease ends.
+/// The Lease lasts at least this many periods, and `lease_duration` is this many at most.
+const TERM_PERIODS: u32 = 4;
+const TERM_PERIODS_MAX: u32 = 15;
+/// The shortest time between renewals. The leader also stops this long before its Lease ends.
 const PERIOD: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(200);
 /// The Lease is longer by so many times the time of a recent slow renewal.
@@ -19,6 +22,24 @@ const TERM_PER_DELAY: u32 = 3;
 const DELAY_DECAY: f64 = 0.8;
 
 impl LeaderElection {
+    fn period(&self) -> Duration {
+        Duration::from_secs((self.lease_duration / TERM_PERIODS_MAX).as_secs()).max(PERIOD)
+    }
+
+    /// Returns the time to the next multiple of the period on the wall clock. Renewals that coincide, also on different
+    /// machines, share a sync of the datastore's log.
+    fn until_next_renewal(&self) -> Duration {
+        static START: LazyLock<(Instant, Duration)> = LazyLock::new(|| {
+            (
+                std::time::Instant::now().into(),
+                UNIX_EPOCH.elapsed().unwrap_or_default(),
+            )
+        });
+        let (instant, wall_clock) = *START;
+        let period = self.period();
+        period - Duration::from_nanos(((wall_clock + instant.elapsed()).as_nanos() % period.as_nanos()) as u64)
+    }
+
     fn with_term(&self, term: Duration) -> LeaderElection {
         LeaderElection {
             lease_duration: Duration::from_secs(term.min(self.lease_duration).as_secs()),
@@ -37,7 +58,7 @@ impl LeaderElection {
         let informer = Informer::new(api.clone(), ListParams::fields(format!("metadata.name={}", self.name)));
         informer.on_event(move |event| drop(sender.send_replace(Some(Lease::clone(event.object())))));
         let _watch = (informer.run(stop.clone()), stop.drop_guard());
-        let election = self.with_term(TERM_MIN);
+        let election = self.with_term(self.period() * TERM_PERIODS);
         loop {
             let end = election.safe_until();
             if election.attempt(api, seen).await {
@@ -59,10 +80,10 @@ impl LeaderElection {
             seen.spec()
                 .map(|spec| (spec.acquire_time.clone(), spec.lease_transitions))
         };
-        let (own, mut delay, mut pause) = (tenure(seen), Duration::ZERO, PERIOD);
+        let (own, mut delay, mut pause) = (tenure(seen), Duration::ZERO, self.until_next_renewal());
         while let Some(end) = leading.end().filter(|end| end.elapsed() < self.renew_deadline) {
             sleep(pause).await;
-            let election = self.with_term(TERM_MIN + delay * TERM_PER_DELAY);
+            let election = self.with_term(self.period() * TERM_PERIODS + delay * TERM_PER_DELAY);
             let (sent, next_end) = (Instant::now(), election.safe_until());
             // A shorter Lease may be written even if no response comes.
             leading.extend(end.min(next_end));
@@ -72,7 +93,7 @@ impl LeaderElection {
                 return;
             }
             delay = sent.elapsed().max(delay.mul_f64(DELAY_DECAY)).min(self.renew_deadline);
-            pause = if is_renewed { PERIOD } else { RETRY };
+            pause = if is_renewed { self.until_next_renewal() } else { RETRY };
             if is_renewed {
                 leading.extend(next_end);
             }
@@ -88,6 +109,8 @@ mod tests {
     use serde_json::Value;
     use std::sync::Arc;
     use tokio::sync::watch;
+
+    const TERM_MIN: Duration = Duration::from_secs(4);
 
     /// One Lease, and those who watch it.
     type Server = Arc<Mutex<(Value, Vec<WatchEnd>)>>;
