@@ -3,9 +3,10 @@
 use super::NameArgs;
 use crate::host::api;
 use crate::operations::backup::{check, create, list, send_to_s3};
+use crate::state::data::volumes;
 use crate::state::layout::Layout;
 use keelson_print::println;
-use keelson_stdx::failure::{Failure, Result};
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -21,6 +22,9 @@ pub struct BackupArgs {
     /// List the backups in the S3 bucket
     #[arg(long, conflicts_with_all = ["file", "check", "s3", "snapshot"])]
     list: bool,
+    /// Include this machine's volumes of the default StorageClass. Files in use are copied as they are
+    #[arg(long, conflicts_with_all = ["check", "s3", "list"])]
+    volumes: bool,
     /// Verify FILE instead of writing it
     #[arg(long)]
     check: bool,
@@ -41,12 +45,16 @@ pub fn run(args: &BackupArgs) -> Result<()> {
         Some(file) if args.check => {
             let (manifest, size) = check(&layout, file, passphrase_file)?;
             println!(
-                "{} is complete: made on {} at {} by Keelson {}, with a snapshot of {} KiB",
+                "{} is complete: made on {} at {} by Keelson {}, with a snapshot of {} KiB{}",
                 file.display(),
                 manifest.state.node_name,
                 manifest.created,
                 manifest.version,
-                size >> 10
+                size >> 10,
+                manifest
+                    .volumes
+                    .map(|saved| format!(" and {}", describe_volumes(saved.count)))
+                    .unwrap_or_default()
             );
             Ok(())
         }
@@ -54,9 +62,19 @@ pub fn run(args: &BackupArgs) -> Result<()> {
             Err(Failure::new("`keelson backup --s3` sends a backup to S3, and names it"))
         }
         Some(file) => {
-            let (path, size) = create(&layout, file, snapshot, passphrase_file)?;
+            let mut names = Vec::new();
+            let mut rest = "but no volumes or images".to_owned();
+            if args.volumes {
+                crate::host::preflight::root()?;
+                names = volumes::names(&layout.volumes()).context(|| "list the local volumes")?;
+                rest = format!(
+                    "and {} of this machine; files in use were copied as they are",
+                    describe_volumes(names.len())
+                );
+            }
+            let (path, size) = create(&layout, file, snapshot, &names, passphrase_file)?;
             println!(
-                "wrote {}: keys, settings and a snapshot of {} KiB, but no volumes or images",
+                "wrote {}: keys, settings and a snapshot of {} KiB, {rest}",
                 path.display(),
                 size >> 10
             );
@@ -74,4 +92,8 @@ pub fn run(args: &BackupArgs) -> Result<()> {
             Ok(())
         }
     }
+}
+
+fn describe_volumes(count: usize) -> String {
+    format!("{count} local volume{}", if count == 1 { "" } else { "s" })
 }

@@ -1,13 +1,17 @@
 //! `keelson backup`, `keelson up --restore`, and scheduled snapshots.
 
+use crate::database::{DATA, Database};
 use crate::harness::{Case, IMAGE, Lab, Machine, alone};
 use std::fs;
 
 pub fn cases() -> Vec<Case> {
-    vec![alone(
-        "backup: a cluster comes back on an empty machine, and from a snapshot",
-        restore,
-    )]
+    vec![
+        alone(
+            "backup: a cluster comes back on an empty machine, and from a snapshot",
+            restore,
+        ),
+        alone("backup: local volumes come along", volumes),
+    ]
 }
 
 const ENCRYPTION: &str = "
@@ -81,4 +85,34 @@ fn roll_back(master: &Machine) {
 fn revision(master: &Machine) -> u64 {
     let list: serde_json::Value = serde_json::from_str(&master.sh("kubectl get --raw /api/v1/secrets")).unwrap();
     list["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap()
+}
+
+fn volumes() {
+    let lab = Lab::new();
+    let [old, new] = ["old", "new"].map(|name| lab.add(name));
+    old.sh("keelson up");
+    Database::start(&old, &old);
+    old.sh(&format!(
+        "cd {DATA}/volumes/pvc-*; mkdir -m 750 data; cd data; head -c 999999 /dev/urandom >'a b'; chown 1234:56 'a b'
+         ln 'a b' hard; ln -s /etc/shadow link; truncate -s 1G sparse; mkfifo pipe
+         echo secret >/run/passphrase; keelson backup /run/backup --volumes --passphrase-file /run/passphrase"
+    ));
+    let describe = format!(
+        "cd {DATA}/volumes/pvc-*; find . ! -name log -printf '%p %y %m %U %G %n %l\\n' | sort; cksum data/hard; du data/sparse"
+    );
+    let saved = old.sh(&describe);
+    fs::copy(old.path("/run/backup"), new.path("/run/backup")).unwrap();
+    old.power_off();
+
+    new.sh("cd /run; echo secret >passphrase; head -c -1 backup >short");
+    for command in ["backup --check", "up --restore"] {
+        new.refuses(
+            &format!("keelson {command} /run/short --passphrase-file /run/passphrase"),
+            "truncated",
+        );
+    }
+    assert_eq!(new.sh("find /var/lib -mindepth 2"), "");
+    new.sh("keelson up --restore /run/backup --passphrase-file /run/passphrase");
+    assert_eq!(new.sh(&describe), saved);
+    new.sh_eventually("kubectl exec db-old-0 -- ls /data/data/hard");
 }

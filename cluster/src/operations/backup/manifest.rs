@@ -1,6 +1,7 @@
 //! The manifest of a backup, which holds everything except the snapshot. It is one line of JSON, followed by the
 //! snapshot.
 
+use super::volumes::SavedVolumes;
 use crate::state::State;
 use crate::state::layout::{Layout, private_dir};
 use keelson_stdx::atomic::write_private;
@@ -26,6 +27,9 @@ pub struct Manifest {
     pub state: State,
     /// The content of each file in hexadecimal, by `DIRECTORY/NAME`.
     files: BTreeMap<String, String>,
+    /// This is set if local volumes follow the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volumes: Option<SavedVolumes>,
 }
 
 /// Returns the flag and the file, if an argument makes the API server read a file. A backup needs these files: without
@@ -45,7 +49,7 @@ fn is_allowed(name: &str) -> bool {
 
 impl Manifest {
     /// Collects a control-plane node's settings and files, and encodes them.
-    pub fn collect(layout: &Layout, state: State) -> Result<Vec<u8>> {
+    pub fn collect(layout: &Layout, state: State, volumes: Option<SavedVolumes>) -> Result<Vec<u8>> {
         // Damaged keys are refused, because this backup may replace the last one with intact keys. A CA's key may be
         // kept elsewhere on purpose.
         let is_expected = |name: &&str| !name.ends_with("ca.key") || layout.pki().join(name).exists();
@@ -78,6 +82,7 @@ impl Manifest {
             created,
             state,
             files,
+            volumes,
         };
         let mut line = serde_json::to_vec(&manifest).context(|| "encode the manifest")?;
         line.push(b'\n');
@@ -97,6 +102,11 @@ impl Manifest {
             Some(name) => Err(Failure::new(format!("the backup has the unexpected file {name:?}"))),
             None => Ok(manifest),
         }
+    }
+
+    /// Returns the snapshot, given what follows the manifest.
+    pub fn snapshot(&self, rest: &mut dyn Read) -> impl Read {
+        rest.take(self.volumes.as_ref().map_or(u64::MAX, |volumes| volumes.snapshot_bytes))
     }
 
     /// Returns the content of a file, by `DIRECTORY/NAME`.

@@ -1,6 +1,7 @@
 //! Writes, checks and restores backups, and takes the scheduled snapshots.
 //!
-//! A backup is a manifest and a snapshot of the datastore, encrypted as one stream. Backups, snapshots and restored
+//! A backup is a manifest, a snapshot of the datastore and optionally local volumes, encrypted as one stream.
+//! Backups, snapshots and restored
 //! directories get their names only when they are complete.
 
 mod bucket;
@@ -13,6 +14,7 @@ pub mod s3;
 pub mod schedule;
 mod snapshot;
 mod source;
+mod volumes;
 
 pub use log_loss::accept_log_loss;
 pub use manifest::input_file;
@@ -24,9 +26,11 @@ use crate::state::layout::Layout;
 use crate::state::{State, snapshots};
 use keelson_stdx::failure::{Context, Failure, Result};
 use manifest::Manifest;
+use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 use source::{Source, remote_settings};
 use std::fs::File;
 use std::io::{self, Read, Seek};
+use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 /// Sends a backup to the bucket of the settings, and returns its URL. Without `snapshot`, a new one is taken.
@@ -57,8 +61,10 @@ pub async fn list(layout: &Layout) -> Result<Vec<(String, u64)>> {
 /// Reads a whole backup and verifies it. Returns its manifest and the size of its snapshot in bytes.
 pub fn check(layout: &Layout, file: &Path, passphrase_file: Option<&Path>) -> Result<(Manifest, u64)> {
     let source = Source::open(layout, file, passphrase_file, None)?;
-    let (manifest, mut snapshot) = source.decrypt()?;
-    Ok((manifest, snapshots::verify(&mut snapshot)?))
+    let (manifest, mut rest) = source.decrypt()?;
+    let size = snapshots::verify(&mut manifest.snapshot(&mut rest))?;
+    io::copy(&mut rest, &mut io::sink()).context(|| "read the volumes")?;
+    Ok((manifest, size))
 }
 
 fn master(layout: &Layout) -> Result<State> {
@@ -71,14 +77,31 @@ fn master(layout: &Layout) -> Result<State> {
 }
 
 /// Writes a backup that contains `snapshot`, and returns the snapshot's size.
-fn write(layout: &Layout, state: &State, mut snapshot: &File, passphrase: &[u8], output: &mut File) -> Result<u64> {
+fn write(
+    layout: &Layout,
+    state: &State,
+    mut snapshot: &File,
+    volume_names: &[String],
+    passphrase: &[u8],
+    output: &mut File,
+) -> Result<u64> {
     snapshot.rewind().context(|| "read the snapshot")?;
     let size = snapshots::verify(&mut snapshot)?;
-    let manifest = Manifest::collect(layout, state.clone())?;
-    let written = snapshot
-        .rewind()
-        .and_then(|()| encryption::encrypt(passphrase, &mut manifest.as_slice().chain(snapshot), output));
-    written.map(|()| size).context(|| "write the backup")
+    let saved_volumes = (!volume_names.is_empty()).then_some(volumes::SavedVolumes {
+        count: volume_names.len(),
+        snapshot_bytes: size,
+    });
+    let manifest = Manifest::collect(layout, state.clone(), saved_volumes)?;
+    snapshot.rewind().context(|| "read the snapshot")?;
+    volumes::archive(layout, volume_names, |archive| {
+        encryption::encrypt(
+            passphrase,
+            &mut manifest.as_slice().chain(snapshot).chain(archive),
+            output,
+        )
+        .context(|| "write the backup")
+    })?;
+    Ok(size)
 }
 
 /// Writes a backup to `file`, and returns its absolute path and the size of its snapshot in bytes. Without `snapshot`,
@@ -87,6 +110,7 @@ pub fn create(
     layout: &Layout,
     file: &Path,
     snapshot: Option<&Path>,
+    volume_names: &[String],
     passphrase_file: Option<&Path>,
 ) -> Result<(PathBuf, u64)> {
     let state = master(layout)?;
@@ -102,14 +126,38 @@ pub fn create(
     }
     let passphrase = passphrase::read(passphrase_file, true)?;
     let snapshot = snapshot.map_or_else(|| take_snapshot(layout, &state), open)?;
-    let mut output = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(&path)).context(writing)?;
-    let size = write(layout, &state, &snapshot, &passphrase, output.as_file_mut())?;
-    output
-        .as_file()
-        .sync_all()
-        .and_then(|()| Ok(output.persist(&path)?))
-        .and_then(|_| sync_parent(&path))
-        .context(writing)?;
+    let directory = path.parent().unwrap_or(&path);
+    let fill = |output: &mut File| {
+        let size = write(layout, &state, &snapshot, volume_names, &passphrase, output)?;
+        output.sync_all().map(|()| size).context(writing)
+    };
+    // An interrupted backup leaves nothing behind, if the file system can create a file without a name.
+    let (size, temporary) = match rustix::fs::open(
+        directory,
+        OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC,
+        Mode::from(0o600),
+    )
+    .map(File::from)
+    {
+        Ok(mut unnamed) => {
+            let size = fill(&mut unnamed)?;
+            let source = format!("/proc/self/fd/{}", unnamed.as_raw_fd());
+            let link = |name: &Path| Ok(rustix::fs::linkat(CWD, &source, CWD, name, AtFlags::SYMLINK_FOLLOW)?);
+            (
+                size,
+                tempfile::Builder::new()
+                    .make_in(directory, link)
+                    .context(writing)?
+                    .into_temp_path(),
+            )
+        }
+        Err(_) => {
+            let mut named = tempfile::NamedTempFile::new_in(directory).context(writing)?;
+            (fill(named.as_file_mut())?, named.into_temp_path())
+        }
+    };
+    temporary.persist(&path).context(writing)?;
+    sync_parent(&path).context(writing)?;
     Ok((path, size))
 }
 

@@ -66,10 +66,10 @@ pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, con
     if !has_cluster {
         data_directory::check_new(layout)?;
     }
-    let (manifest, mut snapshot) = source.decrypt()?;
+    let (manifest, mut rest) = source.decrypt()?;
     version::check_data(manifest.version.parse()?, version::own()?)?;
     if !has_cluster {
-        return on_empty_machine(layout, &manifest, &mut snapshot, settings);
+        return on_empty_machine(layout, &manifest, &mut rest, settings);
     }
     let intact: Vec<_> = SHARED_FILES
         .into_iter()
@@ -90,7 +90,8 @@ pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, con
     let state = known.map_or_else(|| lost_state(layout, &manifest), Ok)?;
     if !has_store {
         check_is_alone(layout, &state)?;
-        replace_store(layout, &state, &mut snapshot)?;
+        replace_store(layout, &state, &mut manifest.snapshot(&mut rest))?;
+        restore_volumes(layout, &state, &manifest, &mut rest)?;
     }
     let is_damaged = |name: &str| {
         (SHARED_FILES.contains(&name) && !intact.contains(&name))
@@ -120,12 +121,16 @@ fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
 
 /// Restores a whole backup. The state file is written last: nothing starts without it, so an interrupted restore can be
 /// repeated.
-fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, settings: &Settings) -> Result<()> {
+fn on_empty_machine(layout: &Layout, manifest: &Manifest, rest: &mut dyn Read, settings: &Settings) -> Result<()> {
     let state = new_state(layout, manifest, settings)?;
     let attempt = Attempt::begin(layout);
     let restored = private_dir(Path::new(crate::state::layout::DATA_ROOT))
         .and_then(|()| private_dir(&layout.data))
-        .and_then(|()| stage_store(layout, &state, snapshot))
+        .and_then(|()| stage_store(layout, &state, &mut manifest.snapshot(rest)))
+        .and_then(|new| match restore_volumes(layout, &state, manifest, rest) {
+            Ok(()) => Ok(new),
+            Err(error) => delete::scratch(&new).and(Err(error)),
+        })
         .and_then(|new| manifest.write_files(&layout.data, |_| true).map(|()| new))
         .and_then(|new| store::replace(&layout.store(), &new, &aside(layout)))
         .and_then(|()| state.save(layout));
@@ -135,6 +140,20 @@ fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Rea
     println!(
         "  restored the backup of {}; this machine is node {:?}",
         manifest.created, state.node_name
+    );
+    Ok(())
+}
+
+/// Adds the backup's local volumes that this machine lacks.
+fn restore_volumes(layout: &Layout, state: &State, manifest: &Manifest, archive: &mut dyn Read) -> Result<()> {
+    let Some(saved) = &manifest.volumes else {
+        return Ok(());
+    };
+    data::place::link_folders(layout, state)?;
+    let added = super::volumes::restore(layout, archive)?;
+    println!(
+        "  local volumes: {added} restored, {} here already and left unchanged",
+        saved.count.saturating_sub(added)
     );
     Ok(())
 }

@@ -109,7 +109,7 @@ pub async fn save(
     let file = tokio::task::spawn_blocking(move || {
         let (layout, state) = copies;
         let mut file = tempfile::tempfile_in(&layout.data).context(|| "create a temporary file")?;
-        super::write(&layout, &state, &snapshot, &passphrase(&state)?, &mut file)?;
+        super::write(&layout, &state, &snapshot, &[], &passphrase(&state)?, &mut file)?;
         file.rewind().map(|()| file).context(|| "read the backup")
     });
     let series = format!(
