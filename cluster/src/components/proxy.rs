@@ -37,6 +37,7 @@ pub fn start(ctx: &Context, tuning: Option<Tuning>) {
         },
         localhost_node_ports: true,
         host_ports: true,
+        dns_fallback: crate::host::preflight::has_socket_lookup(),
         local_dns: if state.cluster.is_enabled(Part::Dns) {
             state.link_ips()
         } else {

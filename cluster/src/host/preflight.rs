@@ -114,6 +114,18 @@ pub fn disk(dir: &Path) -> Result<()> {
     )))
 }
 
+/// Returns whether nftables can look up a packet's socket (`CONFIG_NFT_SOCKET`).
+pub fn has_socket_lookup() -> bool {
+    keelson_process::tool(
+        "nft",
+        &[
+            "-c",
+            "table inet keelson-check { chain c { socket transparent 0 counter; }; }",
+        ],
+    )
+    .is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -36,6 +36,8 @@ pub struct Options {
     pub host_ports: bool,
     /// The node's own DNS server. It serves port 53 of `kube-system/kube-dns` while that Service has no selector.
     pub local_dns: Vec<IpAddr>,
+    /// Whether queries go to the Service's other endpoints while nothing listens there. It needs `CONFIG_NFT_SOCKET`.
+    pub dns_fallback: bool,
     /// Whether the tables of a stock kube-proxy are deleted in the transaction that writes ours.
     pub replace_kube_proxy: bool,
     /// Where `/healthz` and `/livez` are served.
@@ -69,6 +71,7 @@ impl Options {
             drop_invalid: true,
             host_ports: false,
             local_dns: Vec::new(),
+            dns_fallback: false,
             replace_kube_proxy: false,
             healthz_address: None,
             metrics_address: None,

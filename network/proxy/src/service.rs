@@ -24,6 +24,7 @@ const OTHERS_LABELS: [&str; 2] = [
 ];
 const DNS_SERVICE: &str = "kube-system/kube-dns";
 const DNS_PORT: u16 = 53;
+const DNS_FALLBACKS_MAX: usize = 8;
 /// Its TCP flows are deleted like those of UDP, so that clients of a lost master get a reset instead of waiting.
 const API_SERVICE: &str = "default/kubernetes";
 
@@ -103,18 +104,52 @@ impl<'a> Builder<'a> {
             .fold(0, usize::saturating_add)
     }
 
-    fn endpoints(&self, port: &'a ServicePort) -> Endpoints {
+    /// Returns this node's DNS server, if it serves the port.
+    fn local_dns(&self, port: &ServicePort) -> Option<SocketAddr> {
         let has_selector = self.spec.selector.as_ref().is_some_and(|s| !s.is_empty());
         let is_dns = self.key == DNS_SERVICE && port.port == i32::from(DNS_PORT) && !has_selector;
-        match self
+        let ip = self
             .options
             .local_dns
             .iter()
-            .find(|ip| is_dns && Family::of(**ip) == self.family)
-        {
-            Some(ip) => Endpoints::on_host(SocketAddr::new(*ip, DNS_PORT)),
-            None => Endpoints::new(port, &self.slices, &self.options.node_name, self.host.zone.as_deref()),
+            .find(|ip| is_dns && Family::of(**ip) == self.family)?;
+        Some(SocketAddr::new(*ip, DNS_PORT))
+    }
+
+    fn listed_endpoints(&self, port: &'a ServicePort) -> Endpoints {
+        Endpoints::new(port, &self.slices, &self.options.node_name, self.host.zone.as_deref())
+    }
+
+    /// Adds a chain that uses this node's DNS server while its socket is open, and another node's otherwise. The kernel
+    /// decides, since this process is gone by then.
+    fn dns_with_fallback(&mut self, port: &'a ServicePort, protocol: Protocol) -> Option<Target> {
+        let local = self.local_dns(port).filter(|_| self.options.dns_fallback)?;
+        let listed = self.listed_endpoints(port).cluster;
+        let others: Vec<_> = listed
+            .iter()
+            .filter(|server| **server != local)
+            .take(DNS_FALLBACKS_MAX)
+            .collect();
+        let ip = self.family.header();
+        let translate = |server: &SocketAddr| format!("meta l4proto {protocol} dnat {ip} to {server}");
+        let (last, earlier) = others.split_last()?;
+        // The socket is looked up by the packet's destination. Connection tracking already has the original one.
+        let mut body = vec![format!(
+            "{ip} daddr set {} socket transparent 0 {}",
+            local.ip(),
+            translate(&local)
+        )];
+        for (position, server) in earlier.iter().enumerate() {
+            body.push(format!(
+                "numgen random mod {} 0 {}",
+                others.len() - position,
+                translate(server)
+            ));
         }
+        body.push(translate(last));
+        let chain = Name::new("cluster", (self.key, self.family, protocol));
+        self.rules.chains.insert(chain, body);
+        Some(Target::Chain(chain))
     }
 
     /// The target for one traffic policy. With session affinity, its chains are added.
@@ -159,11 +194,15 @@ impl<'a> Builder<'a> {
         let Some(id @ (protocol, number)) = Protocol::parse(port.protocol.as_deref()).zip(parse_port(port.port)) else {
             return;
         };
-        let endpoints = self.endpoints(port);
+        let endpoints = self
+            .local_dns(port)
+            .map_or_else(|| self.listed_endpoints(port), Endpoints::on_host);
         let deletes_flows = protocol == Protocol::Udp || self.key == API_SERVICE;
         let mut route = Route {
             policy: Policy::Internal,
-            target: self.target(id, &endpoints, is_local(&self.spec.internal_traffic_policy)),
+            target: self
+                .dns_with_fallback(port, protocol)
+                .unwrap_or_else(|| self.target(id, &endpoints, is_local(&self.spec.internal_traffic_policy))),
             outside: None,
             guard: None,
             hairpins: endpoints.hairpins.clone(),

@@ -238,3 +238,30 @@ fn invalid_tcp_packets_of_pods_are_dropped_if_asked() {
         });
     }
 }
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
+fn dns_goes_to_another_server_while_the_own_socket_is_closed() {
+    let net = Net::new();
+    let api = Api::default();
+    api.put(
+        "endpointslices",
+        "kube-system/dns",
+        slice("kube-dns", PODS[1], 53, "UDP"),
+    );
+    api.put(
+        "services",
+        "kube-system/kube-dns",
+        syslog(json!({"ports": [{"port": 53, "protocol": "UDP"}]})),
+    );
+    let _proxy = net.proxy_with(
+        &api,
+        Options {
+            dns_fallback: true,
+            ..options()
+        },
+    );
+    for server in [&net.node, &net.pods[1], &net.node] {
+        comes_as(&net.pods[0], "10.96.0.5:53", &server.udp("0.0.0.0:53"), PODS[0]);
+    }
+}
