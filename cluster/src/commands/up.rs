@@ -3,7 +3,7 @@
 use super::NameArgs;
 use crate::components::process::{self, Start};
 use crate::host::lock::{self, CommandLock};
-use crate::host::{control, handover, images, preflight, start_request, systemd};
+use crate::host::{control, handover, images, preflight, previous_binary, start_request, systemd, watchdog};
 use crate::operations::up::{self, Applied};
 use crate::operations::{backup, down, join, upgrade};
 use crate::state::config::{CommandLine, Config};
@@ -84,6 +84,16 @@ fn warn_if_unoptimized(layout: &Layout) {
 fn run_in_foreground(layout: &Layout, args: &UpArgs) -> Result<()> {
     preflight::root()?;
     handover::receive()?;
+    if watchdog::is_watchdog() {
+        let Some(lock) = watchdog::wait_for_crash(layout)? else {
+            return Ok(());
+        };
+        previous_binary::revert_failed_upgrade(layout, &[(handover::RESTARTED, "1")]);
+        return process::run(layout, Start::AfterCrash(lock), args.report);
+    }
+    if !handover::in_progress() && !handover::has_restarted() {
+        previous_binary::revert_failed_upgrade(layout, &[]);
+    }
     if args.restore.is_some() && !args.report {
         return Err(Failure::new(
             "--restore does not go with --foreground: a service would restore at every start",

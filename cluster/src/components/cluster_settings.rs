@@ -1,20 +1,40 @@
 //! Keeps the cluster's [`ClusterSettings`] the same on every machine, through a ConfigMap that the first token creates.
 //!
 //! A master whose facts are of a later generation publishes them. Any other machine that differs restarts with the
-//! published ones.
+//! published ones. Control-plane nodes take turns, under the Lease of upgrades, and every node keeps its sockets.
 
 use super::{Context, Exit};
 use crate::operations::cluster_settings::{NAME, parse, publish};
+use crate::operations::upgrade::order;
 use crate::state::{ClusterSettings, State};
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelson_client::{Api, Informer, ListParams};
 use keelson_stdx::failure::Result;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub fn start(ctx: &Context) {
+const TURN_RETRY: Duration = Duration::from_millis(250);
+
+pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
     let own = ctx.clone();
-    ctx.supervisor.run_until_stop("settings", move || follow(own.clone()));
+    let ready = ready.clone();
+    ctx.supervisor
+        .run_until_stop("settings", move || follow(own.clone(), ready.clone()));
+}
+
+/// Waits until no other control-plane node is restarting. The next process releases the Lease when it is ready.
+async fn wait_for_turn(ctx: &Context) {
+    let Some(master) = &ctx.master else { return };
+    let mut has_reported = false;
+    while let Err(error) = order::acquire(&master.admin, &ctx.state.node_name).await {
+        if !std::mem::replace(&mut has_reported, true) {
+            tracing::info!(%error, "waiting to restart with the cluster's new settings");
+        }
+        tokio::time::sleep(TURN_RETRY).await;
+    }
 }
 
 /// Masters that join at once each bring the names of their own files.
@@ -27,7 +47,7 @@ fn with_own_sans(mut facts: ClusterSettings, state: &State) -> ClusterSettings {
     facts
 }
 
-async fn follow(ctx: Context) -> Result<()> {
+async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
     let stop = CancellationToken::new();
     let _informer = stop.clone().drop_guard();
     let client = ctx
@@ -49,11 +69,20 @@ async fn follow(ctx: Context) -> Result<()> {
         match current.map(|facts| with_own_sans(facts, &ctx.state)) {
             Some(facts) if facts == *own => {}
             Some(cluster) => {
+                // A node that is still starting serves nobody, and may need the new settings to become ready.
+                let is_serving = ready.load(Ordering::Relaxed);
+                if is_serving {
+                    wait_for_turn(&ctx).await;
+                }
                 State {
                     cluster,
                     ..(*ctx.state).clone()
                 }
                 .save(&ctx.layout)?;
+                if is_serving {
+                    tracing::warn!("the cluster's settings have changed; starting again");
+                    return super::node_commands::replace_process(&ctx, None, "/dev/null".as_ref()).await;
+                }
                 ctx.exit
                     .send_replace(Some(Exit::Restart("the cluster's settings have changed".into())));
             }

@@ -80,7 +80,7 @@ pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Resu
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
     requests::start(&ctx);
-    cluster_settings::start(&ctx);
+    cluster_settings::start(&ctx, &ready);
     match &ctx.master {
         Some(master) => addons::start(&ctx, master),
         None => removal::start(&ctx),

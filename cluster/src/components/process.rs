@@ -9,7 +9,7 @@ use crate::host::kubeconfig::targets;
 use crate::host::lock::{self, CommandLock};
 use crate::host::progress::{self, Progress};
 use crate::host::start_request::READY_TIMEOUT;
-use crate::host::{data_directory, handover, preflight};
+use crate::host::{data_directory, handover, preflight, previous_binary, watchdog};
 use crate::operations::down::{self, REMOVED};
 use crate::operations::options::ComponentOptions;
 use crate::operations::up::{launch, plan};
@@ -36,32 +36,45 @@ pub enum Start {
     Restarted,
     /// A user or a service manager has started the process with these settings.
     Direct(Box<Config>, CommandLock),
+    /// This process was the watchdog of one that has crashed.
+    AfterCrash(CommandLock),
 }
 
-/// Runs the cluster in this process until it is stopped. With `logs_to_file_only`, nothing is logged to standard error.
-pub fn run(layout: &Layout, start: Start, logs_to_file_only: bool) -> Result<()> {
+/// Runs the cluster in this process until it is stopped. With `is_detached`, no terminal or service manager is
+/// attached: nothing is logged to standard error, and a watchdog restarts the process.
+pub fn run(layout: &Layout, start: Start, is_detached: bool) -> Result<()> {
     let _lock = handover::lock(|| lock::hold(layout))?;
+    let has_crashed = matches!(start, Start::AfterCrash(_));
     let (config, requested) = match start {
         Start::Requested(state) => (None, Some(*state)),
         Start::Restarted => (None, None),
+        Start::AfterCrash(command_lock) => {
+            drop(command_lock);
+            (None, None)
+        }
         Start::Direct(config, command_lock) => {
             drop(command_lock);
             (Some(*config), None)
         }
     };
-    keelson_process::logs::init(logs_to_file_only);
+    keelson_process::logs::init(is_detached);
     let process = Process {
         layout,
-        progress: Progress::new(progress::open(layout, config.is_some())?),
+        progress: Progress::new(progress::open(layout, config.is_some() || has_crashed)?),
+        is_detached,
+        has_crashed,
         has_been_ready: Cell::new(false),
     };
     let outcome = process.start(config.as_ref(), requested).map_err(handover::roll_back);
+    process.tolerate(true, watchdog::dismiss(layout))?;
     outcome.inspect_err(|error| process.progress.failed(&error.to_string()))
 }
 
 struct Process<'a> {
     layout: &'a Layout,
     progress: Progress,
+    is_detached: bool,
+    has_crashed: bool,
     has_been_ready: Cell<bool>,
 }
 
@@ -94,6 +107,13 @@ impl Process<'_> {
         };
         known.log_format.unwrap_or_default().apply();
         keelson_process::logs::use_file(&layout.log_file());
+        if self.has_crashed {
+            tracing::error!("the cluster's process has crashed or was killed, and starts again");
+        }
+        self.start_watchdog();
+        previous_binary::notice(layout)
+            .iter()
+            .for_each(|line| self.progress.step(line));
         match preflight::machine() {
             Err(error) if !handover::can_roll_back() => self.progress.step(&error.to_string()),
             checked => checked?,
@@ -165,6 +185,14 @@ impl Process<'_> {
         Ok(())
     }
 
+    fn start_watchdog(&self) {
+        if self.is_detached
+            && let Err(error) = watchdog::start(self.layout)
+        {
+            self.progress.step(&error.to_string());
+        }
+    }
+
     fn prepare_keys(&self, state: &State, keeps_trying: bool) -> Result<()> {
         if state.is_master() {
             let prepared = pki::prepare(self.layout, state)?;
@@ -226,7 +254,9 @@ impl Process<'_> {
         }
         if is_first {
             crate::state::data::sync_disk(&self.layout.data)?;
+            self.start_watchdog();
         }
+        self.tolerate(true, previous_binary::discard_if_upgraded(self.layout))?;
         self.has_been_ready.set(true);
         let watched_directories = [
             Some(self.layout.image_archives()),

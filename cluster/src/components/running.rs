@@ -3,7 +3,7 @@
 use super::Context;
 use super::supervisor::Trouble;
 use crate::host::handover::{Handover, RESTARTED, signalled};
-use crate::host::{network, pods, systemd};
+use crate::host::{network, pods, previous_binary, systemd};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;
 use keelson_stdx::failure::{Failure, Result};
@@ -142,6 +142,11 @@ impl Cluster {
             ip = network::moved(&self.ctx.state) => Ok(Some(Exit::Restart(format!("the machine's address has changed to {ip}")))),
             Ok(exit) = exit.wait_for(Option::is_some) => Ok(exit.clone()),
         };
+        if let Ok(Some(Exit::Upgrade(program, _))) = &outcome
+            && let Err(error) = previous_binary::keep(&self.ctx.layout, program)
+        {
+            tracing::warn!(%error, "the upgrade cannot be reverted if the new binary crashes");
+        }
         if matches!(outcome, Ok(None)) && systemd::is_shutting_down() {
             self.stop_with_pods().await;
         } else {

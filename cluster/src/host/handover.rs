@@ -104,7 +104,7 @@ impl Handover {
     pub fn finish(mut self) {
         let failure = self.failure.take();
         let outcome = if self.is_restart {
-            "the new settings failed, and the previous ones are in force again"
+            "the new settings failed, and the previous ones apply again"
         } else {
             "the new program failed, and the previous one runs again"
         };

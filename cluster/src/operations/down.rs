@@ -4,7 +4,7 @@
 use crate::host::api::block_on;
 use crate::host::kubeconfig::targets;
 use crate::host::start_request::PROCESS_TIMEOUT;
-use crate::host::{cgroups, containerd, control, lock, network, pods, requests, standard_paths, systemd};
+use crate::host::{cgroups, containerd, control, lock, network, pods, requests, standard_paths, systemd, watchdog};
 use crate::state::State;
 use crate::state::data::delete::{self, Asked};
 use crate::state::data::{self, mounts};
@@ -37,7 +37,7 @@ pub fn stop(layout: &Layout, state: Option<&State>, pace: Pace) -> Result<()> {
     teardown(layout)
 }
 
-/// Ends the cluster's process, and keeps systemd from starting it again. Containers keep running.
+/// Ends the cluster's process, and keeps systemd and its watchdog from starting it again. Containers keep running.
 pub fn stop_process(layout: &Layout) -> Result<()> {
     if lock::holder(layout)?.is_some() {
         println!("stopping the cluster's process");
@@ -61,10 +61,10 @@ pub fn kill_if_hung(layout: &Layout) -> Result<()> {
 
 /// Ends the process that holds the cluster's lock, if one does.
 pub fn end_process(layout: &Layout) -> Result<()> {
-    let Some(pid) = lock::holder(layout)? else {
-        return Ok(());
-    };
-    containerd::end(pid, PROCESS_TIMEOUT)
+    if let Some(pid) = lock::holder(layout)? {
+        containerd::end(pid, PROCESS_TIMEOUT)?;
+    }
+    watchdog::dismiss(layout)
 }
 
 /// Ends the pods. The kubelet must not be running. [`teardown`] kills whatever is left.

@@ -21,7 +21,7 @@ pub fn remembered(c: &Cluster) {
     };
     let file = c.dir.join("encryption.yaml");
     let encryption = format!("encryption-provider-config={}", file.display());
-    refused(&[&encryption], "the previous ones are in force again");
+    refused(&[&encryption], "the previous ones apply again");
     assert!(c.keelson(&["down", "--now"]).ok);
 
     refused(&["no-such-flag=1"], "there is no such flag");

@@ -222,7 +222,7 @@ fn status(machine: &Machine) -> Value {
 /// Kills the cluster's process, and leaves its containers.
 fn kill(machine: &Machine) {
     machine.sh(&format!(
-        "kill -9 {}; flock /run/keelson/keelson/up.lock true",
+        "rm /run/keelson/keelson/watchdog.pid; kill -9 {}; flock /run/keelson/keelson/up.lock true",
         status(machine)["pids"]["kubelet"]
     ));
 }

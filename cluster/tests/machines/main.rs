@@ -25,6 +25,7 @@ mod network;
 mod policy;
 mod released;
 mod repair;
+mod restarts;
 mod scale;
 mod scripts;
 mod services;
@@ -57,6 +58,7 @@ fn main() -> std::process::ExitCode {
     cases.extend(starts::cases());
     cases.extend(settings::cases());
     cases.extend(repair::cases());
+    cases.extend(restarts::cases());
     cases.extend(damage::cases());
     cases.extend(released::cases());
     cases.extend(scale::cases());

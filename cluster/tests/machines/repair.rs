@@ -73,7 +73,7 @@ fn worker() {
     );
 }
 
-fn three_masters(lab: &Lab) -> [Machine; 3] {
+pub fn three_masters(lab: &Lab) -> [Machine; 3] {
     let [a, b, c] = ["a", "b", "c"].map(|name| lab.add(name));
     a.sh("keelson up");
     b.join(&a, &["--master"]);
@@ -105,6 +105,10 @@ fn master() {
 
     stopped(&b, "rm $D/store/log/*.wal; keelson up; kubectl get configmap later");
     b.sh_eventually("keelson logs | grep 'the log is whole again'");
+    stopped(
+        &b,
+        "echo garbage | tee $D/store/state*/MANIFEST-*; keelson up; kubectl get configmap later; ls $D/store/state.damaged-1",
+    );
 
     stopped(&b, "echo garbage >$D/masters.json");
     b.refuses("keelson up", "rm /var/lib/keelson/keelson/masters.json");

@@ -39,7 +39,7 @@ fn change_and_stop() {
     master.sh("kubectl get --raw /readyz --tls-server-name api.example; kubectl config view | grep :7443");
     master.refuses(
         "keelson up --kube-apiserver-arg encryption-provider-config=/run/none",
-        "the previous ones are in force again",
+        "the previous ones apply again",
     );
     assert!(master.sh("keelson restart").contains("event-ttl=2h\n"));
     assert!(master.sh("keelson up").contains("is up already"));

@@ -214,10 +214,20 @@ fn damaged_table() {
     master.sh_eventually(&format!("! {problem}"));
     master.sh(&format!(
         "until ls {DATA}/snapshots/*.db; do sleep 0.2; done; keelson up --snapshot-interval 0
-         echo garbage >{DATA}/snapshots/scheduled-99991231T000000Z.db
-         {STOP_PROCESS}; table=$(ls -S {DATA}/store/state/*.sst | head -n 1)
-         yes | head -c 64 | dd of=$table bs=1 seek=9000 conv=notrunc"
+         echo garbage >{DATA}/snapshots/scheduled-99991231T000000Z.db; kubectl create configmap later"
     ));
+    let damage = format!(
+        "{STOP_PROCESS}; table=$(ls -S {DATA}/store/state*/*.sst | head -n 1)
+         yes | head -c 64 | dd of=$table bs=1 seek=9000 conv=notrunc"
+    );
+    master.sh(&format!("{damage}; keelson up"));
+    master.sh_eventually(&format!(
+        "keelson status | grep state.damaged-1; kubectl get problems -A -o json | grep DatastoreRepaired
+         kubectl get configmap later; rm -r {DATA}/store/state.damaged-1"
+    ));
+
+    // Without the list, no snapshot is known to be of this datastore, and only a restore helps.
+    master.sh(&format!("{damage}; rm {DATA}/store/snapshots.json"));
     let refusal = master.try_sh("keelson up && keelson status").err;
     assert!(refusal.contains("Corruption") && refusal.contains(".sst"), "{refusal}");
     master.refuses("keelson status", "Corruption");
@@ -238,7 +248,7 @@ fn cut_log() {
     };
     let lost_revision = revision_of_new("cut-here");
     master.sh(&format!(
-        "lock=/run/keelson/keelson/up.lock; kill -9 $(cat $lock); flock $lock true; segment=$(ls {DATA}/store/log/*.wal)
+        "lock=/run/keelson/keelson/up.lock; rm ${{lock%/*}}/watchdog.pid; kill -9 $(cat $lock); flock $lock true; segment=$(ls {DATA}/store/log/*.wal)
          truncate -s $(grep -abo cut-here $segment | sed -n '1s/:.*//p') $segment"
     ));
     master.refuses("keelson up", "`keelson up --accept-log-loss`");

@@ -104,13 +104,13 @@ fn expect(input: &mut impl BufRead, text: &str) {
 type Connection = BufReader<rustls::StreamOwned<rustls::ClientConnection, TcpStream>>;
 
 /// A client that never retries.
-struct Api {
+pub struct Api {
     ip: std::net::IpAddr,
     tls: Arc<rustls::ClientConfig>,
 }
 
 impl Api {
-    fn of(master: &Machine) -> Api {
+    pub fn of(master: &Machine) -> Api {
         let pki = master.path("/var/lib/keelson/keelson/pki");
         let [ca, admin] = ["ca.crt", "admin.crt"].map(|name| CertificateDer::from_pem_file(pki.join(name)).unwrap());
         let mut roots = rustls::RootCertStore::empty();
@@ -135,7 +135,7 @@ impl Api {
     }
 
     /// Creates ConfigMaps until `upgrade` returns, and counts them. One request is in flight when the server drains.
-    fn count_during(&self, upgrade: impl FnOnce() + Send) -> usize {
+    pub fn count_during(&self, upgrade: impl FnOnce() + Send) -> usize {
         let post = format!(
             "POST {CONFIG_MAPS} HTTP/1.1\r\nHost: k\r\nContent-Type: application/json\r\nContent-Length: {}",
             BODY.len()

@@ -27,7 +27,7 @@ async fn is_in(ctx: &Context, build: &Build, program: &Path) -> Result<bool> {
 
 /// Changes to `build`. It returns only in a process that runs that build, or after a failure.
 pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
-    let own = std::env::current_exe()
+    let own = crate::host::previous_binary::installed_path(&ctx.layout)
         .context(|| "find this program's path")?
         .display()
         .to_string();

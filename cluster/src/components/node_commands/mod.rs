@@ -79,7 +79,7 @@ pub async fn follow(ctx: &Context) -> Result<()> {
 
 /// Replaces the process by `program`, or restarts it, with the sockets kept open. The result is written to the file
 /// `response`.
-async fn replace_process(ctx: &Context, program: Option<PathBuf>, response: &Path) -> Result<()> {
+pub async fn replace_process(ctx: &Context, program: Option<PathBuf>, response: &Path) -> Result<()> {
     let handover = std::fs::File::create(response)
         .and_then(|file| Handover::prepare(file.into()))
         .context(|| "keep the sockets open")?;

@@ -127,7 +127,7 @@ fn hand_over(layout: &Layout, check_only: bool) -> Result<Option<PathBuf>> {
     };
     let began = Instant::now();
     let response =
-        send(&socket(layout), &request).context(|| "the cluster's process did not answer (see `keelson status`)")?;
+        send(&socket(layout), &request).context(|| "the cluster's process did not answer. If the new binary has crashed, the previous one returns (see `keelson status`)")?;
     match response.failure {
         Some(why) => return Err(Failure::new(why)),
         None if check_only => println!("this machine can be upgraded to Keelson {version}"),
