@@ -37,6 +37,11 @@ impl Repairs {
         is_running_whole: bool,
     ) -> Result<pb::RepairResponse, TransportError> {
         let from = self.context.check_head(request.head)?;
+        if !self.context.peers().contains(&from) {
+            return Err(TransportError::Refused(
+                "this member does not know the caller".to_owned(),
+            ));
+        }
         let responding = blocking(move || {
             let mut response = pb::RepairResponse {
                 applied: Some(last_entry(&self.machine.applied_state())),

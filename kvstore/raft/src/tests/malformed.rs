@@ -22,6 +22,13 @@ async fn another_groups_messages_are_refused() {
         let answer = handler.vote(request).await;
         assert!(matches!(answer, Err(crate::TransportError::Refused(_))), "{answer:?}");
     }
+    // Only a member gets copies.
+    let stranger = pb::RepairRequest {
+        head: head(0xc1, 1),
+        first_entry: 1,
+        ..Default::default()
+    };
+    assert!(handler.repair(stranger).await.is_err());
     // The right group, and nothing that makes sense.
     let garbage = pb::VoteRequest {
         head: head(0xc1, 1),
