@@ -66,8 +66,8 @@ run_lab_and_datastore_tests() {
   run_tests --test=machines -- --exact "$@" || lane_status=1
   run_console_tests logic.spec safety.spec repair.spec || lane_status=1
   run_tests "${datastore_suites[@]}" -- --exact "$@" || lane_status=1
-  # The part datastore-threads also repeats the comparisons with etcd.
-  run_with_other_datastore_threads --test=server --test=ports -- --skip=etcd "$@" || lane_status=1
+  # The part datastore-threads also repeats the comparisons with etcd, and the tests of damaged files.
+  run_with_other_datastore_threads --test=server --test=ports -- --skip=etcd --skip=damage --skip=repair:: "$@" || lane_status=1
   return "$lane_status"
 }
 

@@ -342,6 +342,8 @@ fn container_pids(c: &Cluster) -> BTreeSet<String> {
 
 /// Ends the cluster's process with `kill -9`.
 pub fn kill(c: &Cluster) {
+    // The callers change files and start the cluster themselves.
+    fs::remove_file(format!("/run/keelson/{}/watchdog.pid", c.name)).unwrap();
     let pid = c.status()["pids"]["apiserver"].as_i64().unwrap().to_string();
     assert!(Command::new("kill").args(["-9", &pid]).status().unwrap().success());
     // The lock and the ports are free only when the last thread has ended.
