@@ -50,6 +50,20 @@ fn log_confirms(wal: &keelson_wal::Wal, vote: &Vote, previous: Option<&LogId>) -
     wal.state().vote == Some(vote_to_wal(vote)) && previous.map(entry_id).is_none_or(is_durable)
 }
 
+/// Refuses a vote before Raft has started. Recovering members vote only once they know where every voter's log ends,
+/// and the state that this member waits for may not exist until they have elected a leader.
+fn refusal_from_log(wal: &keelson_wal::Wal) -> pb::VoteResponse {
+    let state = wal.state();
+    let vote = state
+        .vote
+        .map_or(Vote::new(0, 0), |vote| Vote::new(vote.term, vote.node));
+    wire::voted_to(&openraft::raft::VoteResponse::new(
+        vote,
+        state.last.map(crate::types::from_entry_id),
+        false,
+    ))
+}
+
 impl PeerHandler {
     pub(crate) fn new(inner: &Arc<Inner>) -> Self {
         PeerHandler {
@@ -58,7 +72,7 @@ impl PeerHandler {
         }
     }
 
-    /// Returns a handler that serves only [`Self::repair`].
+    /// Returns a handler that serves only [`Self::repair`], and refuses votes.
     pub(crate) fn before_start(repairs: &Arc<Repairs>) -> Self {
         PeerHandler {
             inner: Weak::new(),
@@ -174,6 +188,12 @@ impl PeerHandler {
         request: pb::VoteRequest,
         is_pre_vote: bool,
     ) -> Result<pb::VoteResponse, TransportError> {
+        if self.inner.strong_count() == 0
+            && let Some(repairs) = self.repairs.upgrade()
+        {
+            repairs.context.check_head(request.head)?;
+            return Ok(refusal_from_log(&repairs.wal));
+        }
         let (inner, _) = self.enter(request.head)?;
         let request = wire::vote_from(request)?;
         let may_vote = inner.recovery.may_vote_on(&request);

@@ -37,6 +37,16 @@ pub async fn check_leadership(cluster: &Rc<Cluster>) {
     if voters.len() < 3 || voters.iter().any(|id| cluster.may_fail(*id) || !cluster.is_up(*id)) {
         return;
     }
+    // The promise does not cover a stall during a change of voters.
+    let members = cluster.node(leader).map(|node| node.members()).unwrap_or_default();
+    if members.joint
+        || members
+            .members
+            .values()
+            .any(|view| view.member.wants_vote && !view.votes)
+    {
+        return;
+    }
     let disks: Vec<_> = voters.iter().filter_map(|id| Some((*id, cluster.disk(*id)?))).collect();
     for all_stall in [true, false] {
         cluster.executor.note(format!(

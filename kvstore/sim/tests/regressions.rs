@@ -36,3 +36,17 @@ fn a_stop_writes_the_log_to_its_end() {
 fn a_purge_leaves_no_hole_in_a_stream() {
     good(338, 150);
 }
+
+/// A member waited for a state that needed a leader, and the recovering members waited for its response to elect one.
+#[test]
+fn a_member_that_waits_for_a_state_holds_up_no_election() {
+    assert_eq!(
+        run(&Options {
+            steps: 100,
+            ..Options::new(78)
+        })
+        .unwrap()
+        .violation,
+        None
+    );
+}
