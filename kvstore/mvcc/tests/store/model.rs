@@ -458,7 +458,11 @@ impl Harness {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, max_shrink_iters: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: if std::env::var_os("KEELSON_TEST_ALL").is_some() { 128 } else { 40 },
+        max_shrink_iters: 200,
+        ..ProptestConfig::default()
+    })]
     #[test]
     fn agrees_with_a_store_that_keeps_everything(
         ops in proptest::collection::vec(op(), 1..120),
