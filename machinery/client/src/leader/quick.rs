@@ -80,7 +80,9 @@ impl LeaderElection {
             seen.spec()
                 .map(|spec| (spec.acquire_time.clone(), spec.lease_transitions))
         };
-        let (own, mut delay, mut pause) = (tenure(seen), Duration::ZERO, self.until_next_renewal());
+        let own = tenure(seen);
+        let mut delay = Duration::ZERO;
+        let mut pause = self.until_next_renewal();
         while let Some(end) = leading.end().filter(|end| end.elapsed() < self.renew_deadline) {
             sleep(pause).await;
             let election = self.with_term(self.period() * TERM_PERIODS + delay * TERM_PER_DELAY);
