@@ -72,6 +72,17 @@ fn add_once(queue: &WorkQueue<String>, mut keys: Vec<String>) {
 /// Queues the key of each object that changes.
 pub fn enqueue_own<K: HasMeta>(informer: &InformerHandle<K>, queue: &WorkQueue<String>) {
     enqueue(informer, queue, |object| [key(object.meta())]);
+    end_delays_of_deleted(informer, queue);
+}
+
+/// Keeps a timer in `queue` from outliving the object whose key it has.
+pub fn end_delays_of_deleted<K: HasMeta>(informer: &InformerHandle<K>, queue: &WorkQueue<String>) {
+    let queue = queue.clone();
+    informer.on_later_event(move |event| {
+        if let Event::Deleted(object) = event {
+            queue.end_delay(key(object.meta()));
+        }
+    });
 }
 
 /// The keys of `objects`.

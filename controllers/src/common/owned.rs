@@ -231,6 +231,9 @@ impl<O: Owner> Owned<O> {
         {
             unobserved.insert(key(meta));
         }
+        if let Event::Deleted(_) = event {
+            self.queue.end_delay(key(meta));
+        }
         match event {
             Event::Updated(old, _) if old.metadata().generation == meta.generation => self.enqueue(key(meta)),
             // A new spec does not wait for the end of a batch.

@@ -52,6 +52,9 @@ impl Scale {
     }
 }
 
+/// The number of kinds that are remembered. Nothing says when a custom one is deleted.
+const KNOWN_KINDS_MAX: usize = 256;
+
 /// A client for scale subresources.
 pub struct Scales {
     client: Client,
@@ -80,6 +83,9 @@ impl Scales {
             };
         }
         let gvr = self.resolve(&key.0, kind).await?;
+        if self.resources.lock().len() >= KNOWN_KINDS_MAX {
+            self.resources.lock().clear();
+        }
         self.resources.lock().insert(key, gvr.clone());
         Ok(self.read(path(gvr)).await?)
     }

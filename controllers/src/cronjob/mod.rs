@@ -6,7 +6,7 @@ mod plan;
 mod tests;
 mod timetable;
 
-use crate::common::keyed::{Reconcile, serve};
+use crate::common::keyed::{Reconcile, end_delays_of_deleted, serve};
 use crate::common::owner::{controller_of, owner_key};
 use crate::common::pod_control::namespace_terminating;
 use crate::common::status::write_status;
@@ -43,6 +43,7 @@ pub async fn run(ctx: Context) {
     crons.on_event(move |event| handler.on_cron(event));
     let handler = controller.clone();
     jobs.on_event(move |event| handler.on_job(event));
+    end_delays_of_deleted(&crons, &queue);
     crons.wait_synced().await;
     jobs.wait_synced().await;
     serve(&ctx, &queue, controller).await;

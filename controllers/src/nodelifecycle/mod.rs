@@ -88,7 +88,8 @@ async fn run_nodes(ctx: Context) {
             Event::Updated(old, new) => old.spec != new.spec,
             Event::Deleted(_) => false,
         };
-        if renewed {
+        // A kubelet may renew its Lease after the deletion of its Node. A new Node counts as heard by itself.
+        if renewed && h.nodes.contains(e.object().name()) {
             h.hear(e.object().name());
         }
     });

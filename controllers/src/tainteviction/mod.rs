@@ -99,6 +99,7 @@ impl Controller {
         let k = key(&pod.metadata);
         if let Event::Deleted(_) = event {
             self.running.lock().remove(&k);
+            self.queue.end_delay(k);
             return;
         }
         let tainted = self

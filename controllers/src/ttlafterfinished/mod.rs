@@ -1,4 +1,5 @@
 //! Deletes finished Jobs `ttlSecondsAfterFinished` after their end (KEP-592).
+use crate::common::keyed::end_delays_of_deleted;
 use crate::common::time::remaining;
 use crate::common::{Context, Outcome, key};
 use crate::job::{find, job_is_finished};
@@ -16,6 +17,7 @@ pub async fn run(ctx: Context) {
             q.add(key(&e.object().metadata));
         }
     });
+    end_delays_of_deleted(&jobs, &queue);
     jobs.wait_synced().await;
     let (store, client) = (jobs.store(), ctx.client.clone());
     ctx.work(&queue, move |k| {

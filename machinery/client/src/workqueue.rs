@@ -10,8 +10,7 @@ use futures::future::BoxFuture;
 use keelson_metrics::Registry;
 use keelson_stdx::Backoff;
 use parking_lot::Mutex;
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::hash::Hash;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -61,10 +60,10 @@ struct State<T> {
     /// Items to be processed: those in `queue`, and those added while being processed. Each with the time it came.
     dirty: HashMap<T, Instant>,
     processing: HashMap<T, Instant>,
-    /// When a delayed item is due. `due` may hold stale entries; this map decides.
-    delayed: HashMap<T, Instant>,
-    due: BinaryHeap<Reverse<(Instant, u64)>>,
-    due_items: HashMap<u64, T>,
+    /// The delayed items, each with its key in `due`.
+    delayed: HashMap<T, (Instant, u64)>,
+    /// The same items in the order in which they are due. The number keeps equal times apart.
+    due: BTreeMap<(Instant, u64), T>,
     sequence: u64,
     failures: HashMap<T, u32>,
     shut_down: bool,
@@ -124,21 +123,22 @@ impl<T: Clone + Eq + Hash> State<T> {
 
     /// Moves what is due into the queue and returns when the next delayed item will be.
     fn promote(&mut self, now: Instant) -> Option<Instant> {
-        while let Some(&Reverse((at, sequence))) = self.due.peek() {
-            let item = self.due_items.get(&sequence);
-            let live = item.is_some_and(|i| self.delayed.get(i) == Some(&at));
-            if live && at > now {
+        while let Some(first) = self.due.first_entry() {
+            let (at, _) = *first.key();
+            if at > now {
                 return Some(at);
             }
-            self.due.pop();
-            if let Some(item) = self.due_items.remove(&sequence)
-                && live
-            {
-                self.delayed.remove(&item);
-                self.add(item);
-            }
+            let item = first.remove();
+            self.delayed.remove(&item);
+            self.add(item);
         }
         None
+    }
+
+    fn cancel_delay(&mut self, item: &T) {
+        if let Some(position) = self.delayed.remove(item) {
+            self.due.remove(&position);
+        }
     }
 }
 
@@ -157,8 +157,7 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     dirty: HashMap::new(),
                     processing: HashMap::new(),
                     delayed: HashMap::new(),
-                    due: BinaryHeap::new(),
-                    due_items: HashMap::new(),
+                    due: BTreeMap::new(),
                     sequence: 0,
                     failures: HashMap::new(),
                     shut_down: false,
@@ -204,17 +203,27 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
             if let Some(metrics) = &s.metrics {
                 metrics.retries.inc();
             }
-            if s.shut_down || s.delayed.get(&item).is_some_and(|&earlier| earlier <= at) {
+            if s.shut_down || s.delayed.get(&item).is_some_and(|&(earlier, _)| earlier <= at) {
                 return;
             }
-            s.delayed.insert(item.clone(), at);
+            s.cancel_delay(&item);
             s.sequence += 1;
-            let sequence = s.sequence;
-            s.due.push(Reverse((at, sequence)));
-            s.due_items.insert(sequence, item);
+            let position = (at, s.sequence);
+            s.delayed.insert(item.clone(), position);
+            s.due.insert(position, item);
         }
         // A waiting worker may have to wake earlier than it planned.
         self.inner.wake.notify_one();
+    }
+    /// Ends the item's delay now, if it has one. Call this when its object is deleted: a delay can last for weeks, and
+    /// would keep the item in memory for that long.
+    pub fn end_delay(&self, item: T) {
+        let mut state = self.inner.state.lock();
+        if state.delayed.contains_key(&item) {
+            state.cancel_delay(&item);
+            drop(state);
+            self.add(item);
+        }
     }
     pub fn add_rate_limited(&self, item: T) {
         let delay = {
@@ -325,7 +334,6 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
         s.dirty.clear();
         s.delayed.clear();
         s.due.clear();
-        s.due_items.clear();
         drop(s);
         self.inner.wake.notify_waiters();
         self.inner.wake.notify_one();
@@ -447,6 +455,20 @@ mod tests {
         assert_eq!(q.get().await, Some("late"));
         assert_eq!(start.elapsed().as_secs(), 60);
         assert_eq!(ready(&q), None, "the later delays of `a` are gone");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_ended_delay_keeps_nothing_of_its_item() {
+        let queue = WorkQueue::new("test");
+        let item = Arc::new("deleted");
+        queue.add_after(Arc::new("other"), Duration::from_secs(60));
+        queue.add_after(item.clone(), Duration::from_secs(7200));
+        queue.add_after(item.clone(), Duration::from_secs(3600));
+        queue.end_delay(Arc::new("never delayed"));
+        queue.end_delay(item.clone());
+        assert_eq!(queue.get().now_or_never().flatten(), Some(item.clone()));
+        queue.done(&item);
+        assert_eq!(Arc::strong_count(&item), 1);
     }
 
     #[tokio::test(start_paused = true)]
