@@ -68,6 +68,7 @@ impl ProbeSet {
     ) {
         let mut wanted = HashMap::new();
         for (c, view) in running {
+            agent.probes.set_pod(&view.id, pod.uid());
             for kind in [Kind::Startup, Kind::Readiness, Kind::Liveness] {
                 if terminating && kind != Kind::Readiness {
                     continue;

@@ -59,11 +59,18 @@ pub struct Series {
     pub result: &'static str,
 }
 
+/// The results of one container's probes.
+#[derive(Default)]
+struct ContainerResults {
+    pod_uid: String,
+    health: watch::Sender<Health>,
+}
+
 #[derive(Clone)]
 pub struct ProbeResults {
     /// Called with a pod's uid when something of it changed.
     pub wake: Arc<dyn Fn(&str) + Send + Sync>,
-    known: Arc<Mutex<HashMap<String, watch::Sender<Health>>>>,
+    known: Arc<Mutex<HashMap<String, ContainerResults>>>,
     counts: Arc<Mutex<BTreeMap<Series, Arc<Histogram>>>>,
 }
 
@@ -79,7 +86,7 @@ impl ProbeResults {
         self.known
             .lock()
             .get(container_id)
-            .map(|h| *h.borrow())
+            .map(|results| *results.health.borrow())
             .unwrap_or_default()
     }
     /// Returns whether that was news.
@@ -94,7 +101,16 @@ impl ProbeResults {
         })
     }
     fn sender(&self, container_id: &str) -> watch::Sender<Health> {
-        self.known.lock().entry(container_id.to_owned()).or_default().clone()
+        self.known
+            .lock()
+            .entry(container_id.to_owned())
+            .or_default()
+            .health
+            .clone()
+    }
+    /// Records the container's pod, so that the results go with the pod even if somebody else removes the container.
+    pub fn set_pod(&self, container_id: &str, pod_uid: &str) {
+        pod_uid.clone_into(&mut self.known.lock().entry(container_id.to_owned()).or_default().pod_uid);
     }
     pub async fn wait_started(&self, container_id: &str) {
         let mut receiver = self.sender(container_id).subscribe();
@@ -131,8 +147,9 @@ impl ProbeResults {
     pub fn counts(&self) -> BTreeMap<Series, Arc<Histogram>> {
         self.counts.lock().clone()
     }
-    /// The pod is gone, and its series with it.
-    pub fn forget_counts(&self, pod_uid: &str) {
+    /// The pod is gone, and its results and series with it.
+    pub fn forget_pod(&self, pod_uid: &str) {
+        self.known.lock().retain(|_, results| results.pod_uid != pod_uid);
         self.counts.lock().retain(|s, _| s.pod_uid != pod_uid);
     }
 }
@@ -151,5 +168,9 @@ mod tests {
         assert_eq!(r.get("a").ready, Some(false));
         r.forget("a");
         assert_eq!(r.get("a"), Health::default());
+        r.set_pod("b", "pod");
+        r.set("b", Kind::Readiness, true);
+        r.forget_pod("pod");
+        assert_eq!(r.get("b"), Health::default());
     }
 }

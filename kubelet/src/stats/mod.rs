@@ -176,7 +176,11 @@ impl Stats {
     /// The pod is gone.
     pub fn forget(&self, uid: &str) {
         self.files.lock().remove(uid);
-        self.cpu.lock().retain(|key, _| !key.starts_with(uid));
+        // A summary that was being collected may have brought back the samples of an earlier pod.
+        let now = Timestamp::now();
+        self.cpu
+            .lock()
+            .retain(|key, (sampled, ..)| !key.starts_with(uid) && now.duration_since(*sampled).as_hours() < 1);
     }
 }
 
