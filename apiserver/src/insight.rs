@@ -123,6 +123,7 @@ impl Cluster for Source {
         let (trouble, bytes) = (api.health.trouble.lock().clone(), *api.health.store_bytes.lock());
         Some(match trouble {
             Some(StoreTrouble::Damaged(why)) => keelson_insight::StoreTrouble::Damaged(why),
+            Some(StoreTrouble::Stalled(_)) => keelson_insight::StoreTrouble::Stalled,
             Some(StoreTrouble::Full(_)) => keelson_insight::StoreTrouble::Full,
             None => {
                 let percent = bytes.and_then(|(size, quota)| size.checked_div(quota / 100));

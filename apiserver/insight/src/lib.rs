@@ -67,6 +67,7 @@ pub trait Cluster: Send + Sync {
 /// See [`Cluster::store_trouble`].
 pub enum StoreTrouble {
     Damaged(String),
+    Stalled,
     Full,
     /// So many percent of its quota are used.
     Filling(u64),

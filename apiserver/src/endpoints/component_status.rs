@@ -15,7 +15,7 @@ const NAME: &str = "etcd-0";
 pub async fn respond(api: &Api, kind: &Kind, info: &RequestInfo, wanted: Accept) -> Result<Response<Body>, ApiError> {
     let checked = health::check_store(api).await;
     let checked = match api.health.trouble.lock().clone() {
-        Some(health::StoreTrouble::Full(why)) => checked.and(Err(why)),
+        Some(health::StoreTrouble::Full(why) | health::StoreTrouble::Stalled(why)) => checked.and(Err(why)),
         _ => checked,
     };
     let condition = match checked {

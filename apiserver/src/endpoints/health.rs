@@ -36,6 +36,8 @@ pub enum StoreTrouble {
     Full(String),
     /// Some of this server's data cannot be read, so clients are better served by another.
     Damaged(String),
+    /// Its disk hangs. Reads may still be served from memory, so they do not show that writes would wait.
+    Stalled(String),
 }
 
 /// What the checks have found.
@@ -74,6 +76,11 @@ pub async fn respond(api: &Api, info: &RequestInfo) -> Option<Response<Body>> {
     let excluded: Vec<&str> = info.query.all("exclude").collect();
     if only.is_none_or(|o| o == "etcd") && !excluded.contains(&"etcd") {
         checks.push(("etcd", check_store(api).await));
+    }
+    if kind == "readyz"
+        && let Some(StoreTrouble::Stalled(reason)) = api.health.trouble.lock().clone()
+    {
+        checks.push(("etcd-readiness", Err(reason)));
     }
     // A restart does not mend a KMS plugin, so liveness leaves it out.
     if let Some((name, check)) = api.registry.storage.health_check()

@@ -41,6 +41,7 @@ async fn measure(kv: &Kv) -> Result<(StoreReport, i64), Status> {
         size_bytes: status.db_size.unsigned_abs(),
         quota_bytes: status.db_size_quota.unsigned_abs(),
         full: has_alarm("NOSPACE") || kv.needs_reserve(0)?,
+        damaged: kv.is_repairing(),
     };
     Ok((report, status.header.map_or(0, |header| header.revision)))
 }
@@ -48,7 +49,11 @@ async fn measure(kv: &Kv) -> Result<(StoreReport, i64), Status> {
 async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
     let mut damage = None;
     loop {
-        let measured = measure(&kv).await.ok().map(|(report, _)| report);
+        // A stalled disk can hold up the measurement, and must be reported nevertheless.
+        let measured = match tokio::time::timeout(CHECK, measure(&kv)).await {
+            Ok(outcome) => outcome.ok().map(|(report, _)| report),
+            Err(_) => *master.store.borrow(),
+        };
         match kv
             .damage()
             .zip(kv.repair_obstacle())
@@ -75,6 +80,7 @@ async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
                 damage
                     .clone()
                     .map(StoreTrouble::Damaged)
+                    .or(kv.disk_stall().map(StoreTrouble::Stalled))
                     .or(full.map(StoreTrouble::Full)),
             );
         }

@@ -63,6 +63,9 @@ pub struct StoreReport {
     pub quota_bytes: u64,
     /// Whether new data is refused.
     pub full: bool,
+    /// Whether a file is damaged, or the log has lost its end.
+    #[serde(default)]
+    pub damaged: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -45,7 +45,7 @@ fn ingress(cluster: &Cluster) {
 }
 
 /// The pod's greeting, or what came instead.
-fn get(node: IpAddr) -> Result<String, String> {
+pub fn get(node: IpAddr) -> Result<String, String> {
     let fetch = || {
         let mut stream = TcpStream::connect_timeout(&(node, 80).into(), WAIT)?;
         stream.set_read_timeout(Some(WAIT))?;

@@ -231,6 +231,7 @@ fn damaged_table() {
     let refusal = master.try_sh("keelson up && keelson status").err;
     assert!(refusal.contains("Corruption") && refusal.contains(".sst"), "{refusal}");
     master.refuses("keelson status", "Corruption");
+    master.sh("keelson status 2>&1 | grep 'store .*damaged ('");
     master.sh(refusal
         .split('`')
         .find(|part| part.starts_with("keelson up --restore"))

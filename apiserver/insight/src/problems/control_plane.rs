@@ -69,6 +69,11 @@ impl Survey<'_> {
                 format!("cannot be read: {why}"),
                 "Run `keelson status` on the masters",
             ),
+            Some(StoreTrouble::Stalled) => subject.critical(
+                "DatastoreStalled",
+                "is waiting for a disk that does not complete its writes",
+                "Run `keelson status` on the control-plane nodes",
+            ),
             Some(StoreTrouble::Full) => {
                 subject.critical("DatastoreFull", "has reached its quota, and takes no new data", room)
             }

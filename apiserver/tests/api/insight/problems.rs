@@ -83,6 +83,19 @@ async fn one_cause_is_one_problem_and_the_deepest_comes_first() {
     .await;
 }
 
+#[tokio::test]
+async fn a_stalled_disk_is_a_problem_and_fails_only_the_readiness() {
+    let cluster = start().await;
+    let admin = cluster.admin();
+    let stall = keelson_apiserver::endpoints::StoreTrouble::Stalled("the disk has stalled".to_owned());
+    cluster.server.set_store_trouble(Some(stall));
+    shows(&admin, "problems", "/reason", &["DatastoreStalled"]).await;
+    assert_eq!(admin.get("/readyz").await.code, 500);
+    assert_eq!(admin.get("/livez").await.code, 200);
+    cluster.server.set_store_trouble(None);
+    assert_eq!(admin.get("/readyz").await.code, 200);
+}
+
 /// Its URL, and the path and the body of each request.
 async fn receiver() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
     let (listener, (sender, posts)) = (

@@ -197,6 +197,7 @@ pub fn of_report(report: &Report) -> Vec<Check> {
                 Level::Failed,
                 format!("full ({used}), so new data is refused: {remedy}"),
             ),
+            _ if store.damaged => check("store", Level::Warning, format!("damaged ({used})")),
             STORE_LOW_PERCENT.. => check("store", Level::Warning, format!("nearly full ({used}): {remedy}")),
             _ => check("store", Level::Ok, used),
         }
