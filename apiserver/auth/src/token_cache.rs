@@ -34,7 +34,13 @@ impl TokenCache {
 
     pub fn put(&self, token: TokenDigest, user: &UserInfo, now: Instant) {
         let mut users = self.0.lock();
-        // All at once: looking for those that are over would take long with each further token.
+        // Sweeping only before the table grows keeps the cost for each token constant.
+        if users.len() == users.capacity() {
+            users.retain(|_, (until, _)| now < *until);
+            let remaining = users.len();
+            users.shrink_to(2 * remaining);
+            users.reserve(remaining);
+        }
         if users.len() >= TOKENS_MAX {
             users.clear();
         }
@@ -45,6 +51,20 @@ impl TokenCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn expired_tokens_do_not_pile_up() {
+        let cache = TokenCache::default();
+        let start = Instant::now();
+        for second in 0..1000 {
+            cache.put(
+                digest(&second.to_string()),
+                &UserInfo::default(),
+                start + Duration::from_secs(second),
+            );
+            assert!(cache.0.lock().len() < 64);
+        }
+    }
 
     #[test]
     fn a_token_is_known_for_a_while() {

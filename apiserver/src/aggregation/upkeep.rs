@@ -160,13 +160,8 @@ async fn report(registry: &Arc<Registry>, remote: &Remote, found: Result<Conditi
     let done = async {
         let found = found?;
         if !found.is_true && remote.is_available() {
-            let (name, help) = (
-                "aggregator_unavailable_apiservice_total",
-                "Times that an APIService became unavailable.",
-            );
             registry
-                .metrics
-                .counters(name, help, &["name", "reason"])
+                .unavailability_counters()
                 .with(&[&remote.name, found.reason])
                 .inc();
         }

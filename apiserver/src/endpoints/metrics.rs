@@ -164,7 +164,8 @@ pub fn record(api: &Api, info: &RequestInfo, verb: &'static str, status: StatusC
 pub fn respond(api: &Api, info: &RequestInfo) -> Result<Response<Body>, ApiError> {
     let text = match info.query.get("component") {
         None => {
-            forget_deleted_kinds(api);
+            // A request that outlasts its kind brings a series back.
+            api.registry.forget_stale_series();
             api.metrics.registry.render() + &state(api)
         }
         Some("kube-state-metrics")
@@ -228,16 +229,4 @@ fn state(api: &Api) -> String {
         fairness.write_gauges(&mut page);
     }
     page.into_text()
-}
-
-fn forget_deleted_kinds(api: &Api) {
-    let catalogue = api.registry.catalogue();
-    api.metrics
-        .registry
-        .forget(["group", "resource"], &|[group, resource]| {
-            let mut versions = catalogue.group(group).into_iter().flat_map(|group| &group.versions);
-            // A version without kinds is computed, or another server's.
-            !resource.is_empty()
-                && !versions.any(|v| v.kinds.is_empty() || v.kinds.iter().any(|kind| kind.plural == resource))
-        });
 }

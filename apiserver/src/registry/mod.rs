@@ -17,6 +17,7 @@ mod pods;
 mod recent;
 pub(crate) mod renewal;
 mod scale;
+mod series;
 pub(crate) mod size;
 mod update;
 
@@ -200,6 +201,7 @@ impl Registry {
         let catalogue = sources.catalogue();
         self.custom.keep(&catalogue);
         self.catalogue.store(Arc::new(catalogue));
+        self.forget_stale_series();
         self.served.notify_one();
     }
 

@@ -228,6 +228,21 @@ async fn a_level_borrows_up_to_its_limit_and_gives_back() {
 }
 
 #[tokio::test]
+async fn the_series_of_a_schema_go_with_it() {
+    let cluster = with_seats(200).await;
+    let admin = cluster.admin();
+    add_tenants(&cluster, 0, json!({"type": "Reject"})).await;
+    cluster.user("a", &["tenants"]).get("/version").await.ok();
+    let has_series = async || admin.metrics().await.contains(r#"flow_schema="tenants""#);
+    assert!(has_series().await);
+    admin
+        .delete("/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/tenants")
+        .await
+        .ok();
+    until("the series are gone", async || !has_series().await).await;
+}
+
+#[tokio::test]
 async fn requests_are_rejected_at_once_without_queues_or_without_fairness() {
     for is_fair in [true, false] {
         let c = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |options| {

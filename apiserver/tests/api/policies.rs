@@ -58,6 +58,16 @@ async fn checks_of_policies_are_counted_by_what_went_wrong() {
             "{counted:?}"
         );
     }
+    admin
+        .delete("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/no-error")
+        .await
+        .ok();
+    until("the series of the deleted policy are gone", async || {
+        admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.err();
+        !admin.metrics().await.contains(r#"policy="no-error""#)
+    })
+    .await;
+    assert!(admin.metrics().await.contains(r#"policy="invalid-error""#));
 }
 
 #[tokio::test]

@@ -65,6 +65,14 @@ async fn connections_are_reused_and_a_hanging_call_blocks_no_other() {
         message.ends_with("/check?timeout=1s\": context deadline exceeded"),
         "{message}"
     );
+    admin
+        .delete("/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations")
+        .await
+        .ok();
+    until("the webhook's series are gone", async || {
+        !admin.metrics().await.contains("apiserver_admission_webhook_")
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -71,6 +71,11 @@ impl<I> Family<I> {
         }
     }
 
+    /// Drops the series for which `keep` is false. It gets their values in the order of the labels.
+    pub fn retain(&self, keep: &dyn Fn(&[Box<str>]) -> bool) {
+        self.series.write().retain(|(values, _)| keep(values));
+    }
+
     /// The instrument for these values, given in the order of the labels. The first call creates it.
     pub fn with(&self, values: &[&str]) -> Arc<I> {
         debug_assert_eq!(values.len(), self.labels.len(), "{:?}", self.labels);
@@ -101,9 +106,7 @@ pub(crate) trait AnyFamily: Any + Send + Sync {
 impl<I: Instrument> AnyFamily for Family<I> {
     fn forget(&self, labels: [&str; 2], is_gone: &dyn Fn([&str; 2]) -> bool) {
         if let [Some(a), Some(b)] = labels.map(|wanted| self.labels.iter().position(|label| *label == wanted)) {
-            self.series
-                .write()
-                .retain(|(values, _)| !is_gone([&values[a], &values[b]]));
+            self.retain(&|values| !is_gone([&values[a], &values[b]]));
         }
     }
     fn write(&self, page: &mut Page, name: &str, help: &str) {

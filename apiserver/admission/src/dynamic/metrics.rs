@@ -1,5 +1,6 @@
 //! Metrics of webhooks and policies, under kube-apiserver's names.
 use keelson_metrics::{Counter, Family, Histogram, Registry};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 pub struct Metrics {
@@ -40,5 +41,16 @@ impl Metrics {
                 &["policy", "policy_binding", "error_type", "enforcement_action"],
             ),
         }
+    }
+
+    /// Drops the series of all but these webhooks, and these pairs of a policy and its binding.
+    pub fn keep_only(&self, webhooks: &HashSet<&str>, bindings: &HashSet<[&str; 2]>) {
+        let has_webhook = |labels: &[Box<str>]| webhooks.contains(&*labels[0]);
+        self.seconds.retain(&has_webhook);
+        for family in [&self.requests, &self.rejections, &self.failed_open] {
+            family.retain(&has_webhook);
+        }
+        self.checks
+            .retain(&|labels| bindings.contains(&[&*labels[0], &*labels[1]]));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A change only replaces one entry, because it arrives under the lock of a watch cache. The next request compiles it.
 use super::GROUP;
+use super::metrics::Metrics;
 use super::policy::{Binding, Bound, Policy};
 use super::webhook::Webhook;
 use crate::chain::is_enabled;
@@ -14,7 +15,7 @@ use keelson_kinds::stored::Object;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::items;
 use keelson_webhooks::{Dialer, Endpoint};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::{Arc, OnceLock};
 
 /// Everything that is in force.
@@ -95,6 +96,7 @@ pub struct Store {
     snapshot: ArcSwap<Snapshot>,
     dialer: Dialer,
     settings: Settings,
+    metrics: Metrics,
 }
 
 impl Store {
@@ -104,6 +106,7 @@ impl Store {
             snapshot: ArcSwap::default(),
             dialer: dialer.clone(),
             settings: options.settings.clone(),
+            metrics: Metrics::new(&dialer.metrics),
         });
         let optional = if options.settings.mutating_policies {
             keelson_kinds::optional()
@@ -139,12 +142,31 @@ impl Store {
     pub fn rules(&self) -> Option<Arc<Rules>> {
         let snapshot = self.snapshot.load();
         let build = || {
-            Arc::new(Rules {
+            let rules = Rules {
                 mutating: self.phase(&snapshot.entries, true),
                 validating: self.phase(&snapshot.entries, false),
-            })
+            };
+            self.keep_only_series_of(&[&rules.mutating, &rules.validating]);
+            Arc::new(rules)
         };
         (!snapshot.entries.is_empty()).then(|| snapshot.rules.get_or_init(build).clone())
+    }
+
+    fn keep_only_series_of(&self, phases: &[&Phase]) {
+        let mut webhooks = HashSet::new();
+        let mut bindings = HashSet::new();
+        for phase in phases {
+            webhooks.extend(phase.webhooks.iter().map(|webhook| webhook.name.as_str()));
+            for bound in &phase.policies {
+                bindings.extend(
+                    bound
+                        .bindings
+                        .iter()
+                        .map(|binding| [bound.policy.name.as_str(), binding.name.as_str()]),
+                );
+            }
+        }
+        self.metrics.keep_only(&webhooks, &bindings);
     }
 
     fn phase(&self, entries: &Entries, mutating: bool) -> Phase {
@@ -200,6 +222,10 @@ impl Store {
             entries: changed(&before.entries),
             rules: OnceLock::new(),
         });
+        // Otherwise the next request does this, when it compiles the rules.
+        if self.snapshot.load().entries.is_empty() {
+            self.keep_only_series_of(&[]);
+        }
     }
 }
 

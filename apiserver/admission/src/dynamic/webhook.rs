@@ -21,7 +21,7 @@ const NOTES_MAX: usize = 256;
 /// One entry of a webhook configuration.
 pub struct Webhook {
     configuration: String,
-    name: String,
+    pub name: String,
     is_mutating: bool,
     pub matcher: Matcher,
     conditions: Vec<Compiled>,

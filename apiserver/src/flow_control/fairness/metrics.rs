@@ -4,7 +4,7 @@ use super::config::{Config, Schema};
 use super::level::State;
 use keelson_api_common::RequestInfo;
 use keelson_metrics::{Counter, Family, Histogram, Page, Registry};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +43,20 @@ impl Families {
                 &SECONDS,
             ),
         }
+    }
+
+    /// Drops the series of the schemas that are gone, or that have changed their level.
+    pub fn keep_only(&self, config: &Config) {
+        let current: HashSet<[&str; 2]> = config
+            .schemas
+            .iter()
+            .map(|schema| [&*schema.name, &*schema.level.name])
+            .collect();
+        let is_current = |labels: &[Box<str>]| current.contains(&[&*labels[0], &*labels[1]]);
+        self.dispatched.retain(&is_current);
+        self.rejected.retain(&is_current);
+        self.wait.retain(&is_current);
+        self.execution.retain(&is_current);
     }
 }
 

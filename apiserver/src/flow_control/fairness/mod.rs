@@ -61,6 +61,7 @@ impl Fairness {
     fn configure(&self, levels: &[Value], schemas: &[Value]) {
         self.config
             .store(Arc::new(self.config.load().updated(self.seats, levels, schemas)));
+        self.families.keep_only(&self.config.load());
     }
 
     /// Returns whether some level wants more than its own seats.

@@ -12,7 +12,8 @@ use http::{HeaderValue, Response, header};
 use keelson_metrics::{Counter, Exponential, Family, Histogram, Registry};
 use keelson_stdx::{LogFile, Rotation};
 use parking_lot::RwLock;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
+use std::hash::BuildHasher;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, mpsc};
@@ -42,8 +43,7 @@ pub struct Observer {
     request_sizes: Arc<Family<Histogram>>,
     response_sizes: Arc<Family<Histogram>>,
     dropped: Arc<Counter>,
-    /// The names of the Ingresses and routes that are served, by namespace. Only these have series.
-    served: RwLock<HashMap<String, HashSet<String>>>,
+    served: RwLock<ServedOrigins>,
     path: PathBuf,
     /// To the thread that writes the log. It starts with the first line.
     lines: OnceLock<mpsc::SyncSender<String>>,
@@ -113,29 +113,46 @@ impl Observer {
     }
 }
 
-fn is_served(served: &HashMap<String, HashSet<String>>, [namespace, name]: [&str; 2]) -> bool {
-    name.is_empty() || served.get(namespace).is_some_and(|names| names.contains(name))
+/// The values of the labels that say which rule has served a request. They are the first of [`LABELS`].
+type OriginLabels<'a> = [&'a str; 5];
+
+fn origin_labels(origin: &Origin) -> OriginLabels<'_> {
+    let path = &origin.path[..origin.path.floor_char_boundary(PATH_SHOWN_BYTES_MAX)];
+    [&origin.namespace, &origin.name, &origin.service, &origin.host, path]
+}
+
+/// The rules that are served, by the hashes of their labels. Only these have series.
+#[derive(Default)]
+struct ServedOrigins(HashSet<u64>);
+
+impl ServedOrigins {
+    fn insert(&mut self, labels: OriginLabels<'_>) {
+        self.0.insert(self.0.hasher().hash_one(labels));
+    }
+
+    fn contains(&self, labels: OriginLabels<'_>) -> bool {
+        // A request that matches no rule has no Ingress.
+        let [_, ingress, ..] = labels;
+        ingress.is_empty() || self.0.contains(&self.0.hasher().hash_one(labels))
+    }
 }
 
 impl Proxy {
-    /// Routes by this table from now on, and drops the series of the objects that it no longer has.
+    /// Routes by this table from now on, and drops the series of the rules that it no longer has.
     pub fn set_table(&self, table: Table) {
-        let mut served = HashMap::<_, HashSet<_>>::new();
+        let mut served = ServedOrigins::default();
         if table.config.metrics {
-            for origin in table.origins() {
-                served
-                    .entry(origin.namespace.clone())
-                    .or_default()
-                    .insert(origin.name.clone());
-            }
+            table.origins().for_each(|origin| served.insert(origin_labels(origin)));
         }
         let observer = &self.observer;
         *observer.served.write() = served;
         self.table.store(Arc::new(table));
         let served = observer.served.read();
-        observer
-            .registry
-            .forget(["namespace", "ingress"], &|object| !is_served(&served, object));
+        let is_served = |labels: &[Box<str>]| served.contains(std::array::from_fn(|position| &*labels[position]));
+        observer.requests.retain(&is_served);
+        for family in [&observer.durations, &observer.request_sizes, &observer.response_sizes] {
+            family.retain(&is_served);
+        }
     }
 }
 
@@ -249,29 +266,16 @@ impl Drop for Record {
             self.start.elapsed().as_secs_f64(),
             self.status.to_string(),
         );
-        let Origin {
-            namespace,
-            name,
-            service,
-            port,
-            host,
-            path,
-        } = &*self.origin;
+        let origin = origin_labels(&self.origin);
+        let [namespace, name, service, host, path] = origin;
+        let port = &self.origin.port;
         let (received, sent) = (self.request_bytes, self.response_bytes);
         // A request may outlast its Ingress.
         if self.is_measured
             && let served = observer.served.read()
-            && is_served(&served, [namespace, name])
+            && served.contains(origin)
         {
-            let labels = [
-                namespace,
-                name,
-                service,
-                host,
-                &path[..path.floor_char_boundary(PATH_SHOWN_BYTES_MAX)],
-                self.method,
-                &status,
-            ];
+            let labels = [namespace, name, service, host, path, self.method, &status];
             observer.requests.with(&labels).inc();
             observer.durations.with(&labels).observe(seconds);
             observer.request_sizes.with(&labels).observe(received as f64);

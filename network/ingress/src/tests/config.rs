@@ -152,4 +152,6 @@ async fn requests_are_logged_and_counted() {
         ["h", "quiet", ""].map(|name| page.contains(&format!("ingress=\"{name}\""))),
         [false, true, true]
     );
+    f.apply(&[ingress("quiet/ Prefix b", &[]), settings(&[("enable-metrics", "true")])]);
+    assert!(!f.options.metrics.render().contains(r#"service="a""#));
 }
