@@ -95,9 +95,18 @@ bugs! {
         "The renewal of a Lease overwrites what was written after the Lease was read."
     CacheSkipsEvent "cache-skips-event"
         "A watch of the apiserver that starts in the past misses the first change after its start."
+    RepairIgnoresTerm "repair-ignores-term"
+        "A damaged entry is replaced by any entry with its index, even by one of another term."
+    RepairDropsRecord "repair-drops-record"
+        "A rebuilt state leaves out the records that were unreadable."
+    LeaseExpiresInStall "lease-expires-in-stall"
+        "Leases keep aging while a stalled disk keeps their renewals from being served."
 }
 
 impl Bug {
+    /// The bugs that need a state which random faults hardly reach. A directed test catches each, instead of the gate.
+    pub const DIRECTED: [Bug; 3] = [Bug::RepairIgnoresTerm, Bug::RepairDropsRecord, Bug::LeaseExpiresInStall];
+
     /// The bug with this name.
     pub fn named(name: &str) -> Option<Bug> {
         Bug::ALL.iter().copied().find(|bug| bug.name() == name)

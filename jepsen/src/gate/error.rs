@@ -7,7 +7,7 @@ use std::io;
 pub enum GateError {
     #[error("there is no bug {0:?}; `keelson-jepsen gate --list` lists them")]
     NoSuchBug(String),
-    #[error("nothing is known of how to find {0:?}: the gate's table has no row for it")]
+    #[error("the gate has no row for {0:?}: a directed test catches it, in `cluster/test.sh --all consistency`")]
     NoRow(String),
     #[error("cannot {what}: {source}")]
     Io { what: String, source: io::Error },

@@ -22,7 +22,7 @@ fn seen(verdict: Option<Verdict>, findings: &[(&str, &str)]) -> Seen {
 
 #[test]
 fn every_bug_has_a_row_that_can_be_run() {
-    let bugs: Vec<Bug> = rows().iter().map(|row| row.bug).collect();
+    let bugs: Vec<Bug> = rows().iter().map(|row| row.bug).chain(Bug::DIRECTED).collect();
     assert_eq!(bugs, Bug::ALL);
     for row in rows() {
         assert!(!row.workloads.is_empty() && !row.expect.is_empty(), "{:?}", row.bug);

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::program::{Runner, finish, kvstore_with_bugs, said};
+use keelson_bugs::Bug;
 use std::ffi::OsString;
 
 /// The program that a variable names, as the test command sets it.
@@ -44,4 +45,43 @@ fn the_gate_catches_a_planted_bug_by_name() {
     let mut command = runner.command("gate --bug guard-before-apply --no-clean --out gate");
     let out = finish(command.arg("--binary").arg(kvstore_with_bugs()).spawn().unwrap());
     assert_eq!(out.status.code(), Some(0), "{}", said(&out));
+}
+
+/// Runs one test in a build that has the seeded bugs, and returns its output.
+fn run_directed_test(target: &str, name: &str, bug: Option<Bug>) -> String {
+    let mut command = keelson_jepsen::gate::cargo(&["test", "--locked", "--offline", "--features=seeded-bugs"]);
+    command.args(target.split(' ')).args(["--", "--exact", name]);
+    command.envs(bug.map(|bug| (keelson_bugs::VARIABLE, bug.name())));
+    String::from_utf8(command.output().unwrap().stdout).unwrap()
+}
+
+#[test]
+fn directed_tests_catch_the_bugs_that_the_gate_leaves_out() {
+    // The builds would disturb a run.
+    let _turn = Runner::new();
+    for bug in Bug::DIRECTED {
+        let (target, name) = match bug {
+            Bug::RepairIgnoresTerm => (
+                "-p keelson-wal --test repair",
+                "damage_anywhere_gives_the_right_entries_or_a_lost_end",
+            ),
+            Bug::RepairDropsRecord => (
+                "-p keelson-kvstore --test cluster",
+                "repair::three_members_with_damaged_tables_repair_each_other_while_writes_need_the_values",
+            ),
+            Bug::LeaseExpiresInStall => (
+                "-p keelson-kvstore --lib",
+                "lease::tests::no_lease_expires_while_the_disk_stalls",
+            ),
+            _ => panic!("{bug:?} has no directed test"),
+        };
+        assert!(
+            run_directed_test(target, name, None).contains("1 passed; 0 failed"),
+            "{name} does not pass without a bug"
+        );
+        assert!(
+            run_directed_test(target, name, Some(bug)).contains("0 passed; 1 failed"),
+            "{name} misses {bug:?}"
+        );
+    }
 }

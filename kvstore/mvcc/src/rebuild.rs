@@ -225,7 +225,9 @@ impl Rebuild {
             && (missing.recorded.version.tombstone || missing.recorded.bytes as usize == record.len())
         {
             let mut batch = self.staged.db().batch()?;
-            add_record(&mut batch, missing.recorded.version, kv, &record)?;
+            if !seeded!(RepairDropsRecord) {
+                add_record(&mut batch, missing.recorded.version, kv, &record)?;
+            }
             self.staged.db().write(batch)?;
             self.missing.remove(&rev);
         }

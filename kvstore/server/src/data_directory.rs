@@ -31,7 +31,10 @@ pub struct Inspected {
 
 /// Inspects the log and the state, and fails if the member must not start. It blocks.
 pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspected, Error> {
-    let log_failed = |error| Error::Start(format!("start the log: {error}"));
+    let log_failed = |error| match error {
+        keelson_raft::Error::Fatal(reason) => Error::Start(format!("start the log: {reason}")),
+        other => Error::Start(format!("start the log: {other}")),
+    };
     let state = keelson_mvcc::Options {
         path: options.data_dir.join("state"),
         cache_bytes: if options.cache_bytes == 0 {

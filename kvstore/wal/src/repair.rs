@@ -20,7 +20,7 @@ impl Wal {
     /// Takes a copy of a damaged entry. It ignores any other entry, such as one of another term at the same index.
     pub fn supply(&self, copy: Entry) {
         let log = &mut self.shared.lock().log;
-        if log.id_at(copy.id.index) == Some(copy.id)
+        if (log.id_at(copy.id.index) == Some(copy.id) || seeded!(RepairIgnoresTerm))
             && let Some(place) = log.damaged_entries.get_mut(&copy.id.index)
         {
             *place = Some(copy);

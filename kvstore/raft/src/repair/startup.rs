@@ -39,6 +39,11 @@ impl Repairs {
         } else if let Some(damage) = log.damage() {
             tracing::error!(damage, "the start has found damage in the log");
         }
+        if applied.index < log.required_state_index() {
+            tracing::error!(
+                "the state is missing or older than the log's beginning, so it is taken from another copy; check the disk"
+            );
+        }
         let mut addresses = Members::of(&decode_membership(&applied.membership)?).urls();
         if let Start::Form(founders) = start
             && addresses.is_empty()

@@ -82,6 +82,9 @@ impl Lessor {
         if seeded!(LeaseOnWallClock) {
             return SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         }
+        if seeded!(LeaseExpiresInStall) {
+            return self.origin.elapsed();
+        }
         // A stalled disk may keep renewals from being served.
         self.origin.elapsed().saturating_sub(self.metrics.stalls.lost_time())
     }
