@@ -114,6 +114,17 @@ run_console_part() {
   run_console_tests | tee "$logs/part-console" || status=1
 }
 
+# Builds the optimized binary, and checks that it runs and knows its profile.
+run_optimized_part() {
+  local result="1 passed; 0 failed"
+  phase "running the part optimized"
+  if ! (need_binary && "$KEELSON_BINARY" version -o json | jq -e .optimized); then
+    result="0 passed; 1 failed"
+    status=1
+  fi
+  echo "test result: optimized. $result" | tee "$logs/part-optimized"
+}
+
 run_listed_part() {
   local names
   mapfile -t names < <(tests_of_part "$1")
@@ -199,6 +210,7 @@ for part in "${parts[@]}"; do
   case $part in
     default) run_default_part ;;
     unprivileged) run_unprivileged_part ;;
+    optimized) run_optimized_part ;;
     console) run_console_part ;;
     datastore-threads) run_datastore_threads_part ;;
     *) run_listed_part "$part" ;;
