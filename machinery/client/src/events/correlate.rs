@@ -1,8 +1,9 @@
 //! Which events are written, which count up an earlier one, and which are spam
 //! (upstream: client-go/tools/record/events_cache.go, with its numbers).
-use ahash::{AHashMap, AHashSet};
+use ahash::{AHashMap, RandomState};
 use k8s_openapi::api::core::v1::Event;
 use std::hash::Hash;
+use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -22,8 +23,14 @@ pub(super) enum Outcome {
     Drop,
 }
 
-/// Source, object, type; then reason; then message.
-type Key = Vec<String>;
+/// A hash that stands for some fields of an event. Entries outlast the objects that they are about, and with the texts
+/// themselves, each recorder would keep megabytes.
+type Key = u64;
+
+fn key_of(fields: impl Hash) -> Key {
+    static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    HASHER.hash_one(fields)
+}
 
 #[derive(Default)]
 pub(super) struct Correlator {
@@ -33,7 +40,7 @@ pub(super) struct Correlator {
 }
 
 struct Similar {
-    messages: AHashSet<String>,
+    messages: Vec<Key>,
     last: Instant,
 }
 
@@ -49,34 +56,37 @@ struct Bucket {
     at: Instant,
 }
 
-fn spam_key(e: &Event) -> Key {
-    let o = &e.involved_object;
-    let s = e.source.clone().unwrap_or_default();
-    [
-        s.component,
-        s.host,
-        o.kind.clone(),
-        o.namespace.clone(),
-        o.name.clone(),
-        o.uid.clone(),
-        o.api_version.clone(),
-        e.type_.clone(),
-    ]
-    .map(Option::unwrap_or_default)
-    .to_vec()
+/// The server leaves out empty fields, so an absent one counts as empty.
+fn text(field: &Option<String>) -> &str {
+    field.as_deref().unwrap_or_default()
 }
 
-fn similar_key(e: &Event) -> Key {
-    let mut k = spam_key(e);
-    k.push(e.reason.clone().unwrap_or_default());
-    k
+fn spam_key(event: &Event) -> Key {
+    let object = &event.involved_object;
+    let source = event.source.clone().unwrap_or_default();
+    let fields = [
+        &source.component,
+        &source.host,
+        &object.kind,
+        &object.namespace,
+        &object.name,
+        &object.uid,
+        &object.api_version,
+        &event.type_,
+    ];
+    key_of(fields.map(text))
 }
 
-fn full_key(e: &Event) -> Key {
-    let mut k = similar_key(e);
-    k.push(e.involved_object.field_path.clone().unwrap_or_default());
-    k.push(e.message.clone().unwrap_or_default());
-    k
+fn similar_key(event: &Event) -> Key {
+    key_of((spam_key(event), text(&event.reason)))
+}
+
+fn full_key(event: &Event) -> Key {
+    key_of((
+        similar_key(event),
+        text(&event.involved_object.field_path),
+        text(&event.message),
+    ))
 }
 
 impl Correlator {
@@ -121,22 +131,23 @@ impl Correlator {
     fn combine(&mut self, mut event: Event, now: Instant) -> (Event, Key) {
         let key = similar_key(&event);
         let message = event.message.clone().unwrap_or_default();
-        let record = self.similar.entry(key.clone(), || Similar {
-            messages: AHashSet::new(),
+        let record = self.similar.entry(key, || Similar {
+            messages: Vec::new(),
             last: now,
         });
         if now.duration_since(record.last) > SIMILAR_WINDOW {
             record.messages.clear();
         }
         record.last = now;
-        record.messages.insert(message.clone());
+        let message_key = key_of(&message);
+        if !record.messages.contains(&message_key) {
+            record.messages.push(message_key);
+        }
         if record.messages.len() < SIMILAR_MAX {
             let full = full_key(&event);
             return (event, full);
         }
-        if let Some(any) = record.messages.iter().next().cloned() {
-            record.messages.remove(&any);
-        }
+        record.messages.remove(0);
         event.message = Some(format!("(combined from similar events): {message}"));
         (event, key)
     }
