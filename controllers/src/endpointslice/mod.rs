@@ -8,6 +8,7 @@ mod topology;
 
 use crate::common::batching::Batching;
 use crate::common::keyed::{Reconcile, enqueue_own, serve};
+use crate::common::pod_control::namespace_terminating;
 use crate::common::pods::node_name;
 use crate::common::service_pods::{enqueue_services_of, follow_pods, may_serve, selected, selector};
 use crate::common::slices::Slices;
@@ -172,6 +173,8 @@ impl Reconcile for Controller {
         }
         match self.slices.apply(k, plan).await {
             Ok(()) => Ok(None),
+            // The Service is about to be deleted too.
+            Err(error) if namespace_terminating(&error) => Ok(None),
             // A slice or the namespace is gone, and the informers will say so.
             Err(e) if e.is_not_found() => Err(Error::Behind),
             Err(e) => {

@@ -190,3 +190,17 @@ async fn a_pod_without_its_node_is_left_out_until_the_node_is_back() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_refused_write_is_reported_unless_the_namespace_is_being_deleted() {
+    let service = |namespace: &str| json!({"metadata": {"name": "web", "namespace": namespace}, "spec": {"selector": {"app": "web"}, "ipFamilies": ["IPv4"]}});
+    let rig = crate::common::rig::Rig::new(Default::default());
+    rig.refuse("/ending/endpointslices", "NamespaceTerminating");
+    rig.refuse("/active/endpointslices", "");
+    rig.put("services", service("ending"));
+    tokio::spawn(super::run(rig.ctx.clone()));
+    rig.written("POST", "/ending/endpointslices").await;
+    rig.put("services", service("active"));
+    let event = rig.event("FailedToUpdateEndpointSlices").await;
+    assert_eq!(event["involvedObject"]["namespace"], "active");
+}
