@@ -118,7 +118,7 @@ run_console_part() {
 run_optimized_part() {
   local result="1 passed; 0 failed"
   phase "running the part optimized"
-  if ! (need_binary && "$KEELSON_BINARY" version -o json | jq -e .optimized); then
+  if ! (need_binary release && "$KEELSON_BINARY" version -o json | jq -e .optimized); then
     result="0 passed; 1 failed"
     status=1
   fi
