@@ -23,6 +23,7 @@ const SCRIPTS: &[(&str, Binary)] = &[
     ("apiserver/tenants", Binary::NotMeasured),
     ("cluster/churn", Binary::Flag("--binary")),
     ("cluster/run", Binary::Flag("--keelson")),
+    ("cluster/soak", Binary::Flag("--binary")),
     ("conformance/run", Binary::NotMeasured),
     ("console/run", Binary::Flag("--keelson")),
     ("controllers/run", Binary::Built),
