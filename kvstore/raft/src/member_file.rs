@@ -1,6 +1,7 @@
 //! The file beside the log that names the members, so that a member that has lost its state can still reach them.
 //!
-//! It only gives addresses for a repair. No quorum is counted by it, so it may be stale or missing.
+//! It gives addresses for a repair, and says whom a member without an end mark must query. No quorum is counted by it,
+//! so it may be stale or missing.
 
 use crate::Members;
 use keelson_stdx::atomic;

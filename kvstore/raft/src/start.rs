@@ -30,7 +30,7 @@ const SEARCH_BYTES: usize = 4 << 20;
 pub(crate) async fn inspect_log(options: Options, applied: AppliedState) -> Result<InspectedLog, Error> {
     let inspected = runtime::spawn_blocking(move || {
         let mut log = InspectedLog::read(&options)?;
-        log.skip_applied_damage(&applied).map(|()| log)
+        log.compare_with_state(&applied).map(|()| log)
     })
     .await;
     inspected.map_err(|error| Error::Fatal(format!("read the log: {error}")))?

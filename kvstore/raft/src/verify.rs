@@ -1,5 +1,5 @@
 //! Inspects the log of a member that is not running, and compares it with the state. Nothing here changes a file.
-use crate::{Error, LocalSnapshots, Options, marker::Marker, start::check_against_machine};
+use crate::{Error, LocalSnapshots, Options, marker::Marker, member_file, start::check_against_machine};
 use keelson_mvcc::AppliedState;
 use keelson_wal::{EntryId, Inspection};
 use std::fmt;
@@ -91,11 +91,36 @@ impl InspectedLog {
         })
     }
 
-    /// Reads past damage in entries that the state holds. Call it before judging the log.
-    pub fn skip_applied_damage(&mut self, applied: &AppliedState) -> Result<(), Error> {
+    /// Completes the inspection with what the state has applied. Call it before judging the log.
+    ///
+    /// It reads past damage in entries that the state holds. A member of a group that has lost its end mark cannot tell a
+    /// zeroed end from a crash, so it recovers even if its log looks whole.
+    pub fn compare_with_state(&mut self, applied: &AppliedState) -> Result<(), Error> {
         self.inspection
             .skip_applied_damage(applied.index)
-            .map_err(|error| Error::Fatal(error.to_string()))
+            .map_err(|error| Error::Fatal(error.to_string()))?;
+        let reaches_state = self
+            .inspection
+            .state()
+            .last
+            .is_some_and(|last| last.index >= applied.index);
+        if reaches_state
+            && self.inspection.lost_end().is_none()
+            && let Some(members) = self.group_without_end_mark()
+        {
+            self.inspection.assume_lost_end(members);
+        }
+        Ok(())
+    }
+
+    /// Returns the ids of the members, if this member has others and has lost its end mark. Versions that wrote no end
+    /// mark wrote no member file either.
+    fn group_without_end_mark(&self) -> Option<Vec<u64>> {
+        if !self.inspection.lacks_end_mark() {
+            return None;
+        }
+        let members = member_file::read(&self.directory);
+        (members.len() > 1).then(|| members.into_keys().collect())
     }
 
     /// Describes the first damage before the end of the log.
@@ -130,6 +155,13 @@ impl InspectedLog {
 
     /// Fails if the member must not start. `leaves_group` is set for [`crate::Start::ForceNew`].
     pub fn check(&self, applied: &AppliedState, leaves_group: bool) -> Result<LogReport, Error> {
+        if !leaves_group && self.group_without_end_mark().is_some() {
+            return Err(Error::Fatal(format!(
+                "the log in {} has lost its end, and the file log-end is damaged too, so this member may have forgotten a \
+                 vote. Put the files back, or remove it from its group and add it again with an empty data directory",
+                self.directory.display()
+            )));
+        }
         let has_group = !leaves_group && self.inspection.voters().iter().any(|id| *id != self.node_id);
         let required_index = self.required_state_index();
         let lacks_state = applied.index < required_index;

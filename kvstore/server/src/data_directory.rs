@@ -62,7 +62,7 @@ pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspec
         )));
     }
     let applied = store.applied_state();
-    log.skip_applied_damage(&applied).map_err(log_failed)?;
+    log.compare_with_state(&applied).map_err(log_failed)?;
     let report = log
         .check(&applied, options.force_new_cluster)
         .map_err(|error| store.damage().map_or_else(|| log_failed(error), store_failed))?;

@@ -65,7 +65,7 @@ impl EndMark {
             .chunks_exact(COPY_BYTES)
             .find_map(|copy| Self::decode(copy, owner));
         if mark.is_none() {
-            tracing::warn!(file = %path.display(), "the end mark is damaged or another member's, so the log is taken as it is");
+            tracing::warn!(file = %path.display(), "the end mark is damaged or another member's, and is written again");
         }
         Ok(mark)
     }

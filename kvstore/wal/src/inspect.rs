@@ -91,6 +91,20 @@ impl Inspection {
         self.mark.as_ref().map_or(&[], |mark| &mark.voters)
     }
 
+    /// Returns whether the log should have an end mark, and has none that can be read.
+    pub fn lacks_end_mark(&self) -> bool {
+        self.options.end_mark.is_some() && self.mark.is_none()
+    }
+
+    /// Makes a log without an end mark count as having lost its end, in a group with these voters.
+    pub fn assume_lost_end(&mut self, voters: Vec<u64>) {
+        self.mark = Some(EndMark {
+            lost: Some(self.state().last.unwrap_or_default()),
+            voters,
+            ..EndMark::default()
+        });
+    }
+
     /// Describes the loss if the log has lost its end, and [`crate::Wal::end_recovery`] has not been called since.
     pub fn lost_end(&self) -> Option<LostEnd> {
         let mark = self.mark.clone().unwrap_or_default();

@@ -122,7 +122,7 @@ fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(InspectedLog, App
     };
     let applied = keelson_mvcc::applied_state(&state)
         .map_err(|error| ArchiveError::Refused(format!("open {}: {error}", state.path.display())))?;
-    log.skip_applied_damage(&applied)
+    log.compare_with_state(&applied)
         .map_err(|error| ArchiveError::Refused(error.to_string()))?;
     Ok((log, applied))
 }
@@ -156,7 +156,7 @@ pub fn verify(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Verified, Archi
     let state = keelson_mvcc::verify(&state_of(data_dir)?)?;
     let mut problems = state.problems.clone();
     let log = InspectedLog::read(&log_options(&identity, data_dir, wal_dir)).and_then(|mut log| {
-        log.skip_applied_damage(&state.applied)?;
+        log.compare_with_state(&state.applied)?;
         let report = log.check(&state.applied, false)?;
         if let Some(lost) = log.lost_entries(&state.applied) {
             problems.push(format!("log: {lost}; a start gets them from the other members"));

@@ -3,7 +3,9 @@
 use crate::common::files::{self, Harm};
 use crate::common::requests::everything;
 use crate::fixture::{Cluster, as_is, eventually};
+use keelson_kvstore::archive::{self, END_MARK_FILE};
 use keelson_proto::etcdserverpb as pb;
+use std::path::PathBuf;
 
 const KEYS: i64 = 40;
 
@@ -16,9 +18,13 @@ async fn fill(cluster: &Cluster) {
     }
 }
 
+fn data_directory(cluster: &Cluster, position: usize) -> PathBuf {
+    cluster.root.path().join(&cluster.members[position].place.name)
+}
+
 /// Damages the log of a stopped member. The stop has flushed the state, which is undone as if it had been a kill.
 fn cut_log(cluster: &Cluster, position: usize, harm: Harm) {
-    let directory = cluster.root.path().join(&cluster.members[position].place.name);
+    let directory = data_directory(cluster, position);
     Harm::Delete.apply(&directory.join("state"));
     harm.apply(&files::largest(&directory, ".wal"));
 }
@@ -47,6 +53,13 @@ async fn assert_heals(cluster: Cluster) {
 
 #[tokio::test]
 async fn a_cut_member_and_one_that_is_behind_wait_for_the_whole_one() {
+    tokio::join!(
+        start_cut_member_before_whole_one(None),
+        start_cut_member_before_whole_one(Some(Harm::Empty))
+    );
+}
+
+async fn start_cut_member_before_whole_one(harm_to_end_mark: Option<Harm>) {
     let [behind, cut, whole] = [0, 1, 2];
     let mut cluster = Cluster::start(3, as_is).await;
     cluster.members[behind].stop().await;
@@ -54,6 +67,9 @@ async fn a_cut_member_and_one_that_is_behind_wait_for_the_whole_one() {
     cluster.members[cut].stop().await;
     cluster.members[whole].stop().await;
     cut_log(&cluster, cut, Harm::ZeroSecondHalf);
+    if let Some(harm) = harm_to_end_mark {
+        harm.apply(&data_directory(&cluster, cut).join(END_MARK_FILE));
+    }
 
     // A start waits five seconds for a leader. The second start shows that the recovery is not forgotten.
     for restarted in [&[behind, cut][..], &[cut]] {
@@ -78,6 +94,29 @@ async fn two_cut_members_recover_from_the_third() {
     }
     cut_log(&cluster, cut[0], Harm::CutInHalf);
     cut_log(&cluster, cut[1], Harm::Delete);
+    cluster.restart_together(&[0, 1, 2]).await;
+    assert_heals(cluster).await;
+}
+
+#[tokio::test]
+async fn a_member_without_its_end_mark_never_trusts_its_log() {
+    let mut cluster = Cluster::start(3, as_is).await;
+    fill(&cluster).await;
+    for position in 0..3 {
+        cluster.members[position].stop().await;
+        Harm::Delete.apply(&data_directory(&cluster, position).join(END_MARK_FILE));
+    }
+    for harm in Harm::ALL {
+        let copy = files::copy(&data_directory(&cluster, 0));
+        harm.apply(&files::largest(copy.path(), ".wal"));
+        match archive::check(copy.path()) {
+            Ok(report) => assert!(report.recovering, "{harm:?}"),
+            Err(error) => assert!(
+                error.to_string().contains("remove it from its group"),
+                "{harm:?}: {error}"
+            ),
+        }
+    }
     cluster.restart_together(&[0, 1, 2]).await;
     assert_heals(cluster).await;
 }
