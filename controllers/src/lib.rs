@@ -44,6 +44,8 @@ mod statefulset;
 mod storageversiongc;
 mod table;
 mod tainteviction;
+#[cfg(test)]
+mod timer_tests;
 mod tokens;
 mod ttlafterfinished;
 mod volume;

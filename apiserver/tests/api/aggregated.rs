@@ -146,11 +146,19 @@ async fn another_server_has_its_group_version() {
     let list = discovery(&admin).await;
     assert_eq!(group_of(&list).unwrap()["versions"][0]["freshness"], "Stale");
 
+    let has_series = async || {
+        admin
+            .metrics()
+            .await
+            .contains("aggregator_unavailable_apiservice_total{")
+    };
+    assert!(has_series().await);
     let name = format!("v1.{GROUP}");
     let mut events = watch(&admin, &name).await;
     admin.delete(&format!("{SERVICES}/{name}")).await.ok();
     event(&mut events, "DELETED").await;
     assert_eq!(admin.get(ROSES).await.code, 404);
+    assert!(!has_series().await);
 }
 
 async fn watch_and_upgrade(c: &Cluster, server: &Extension) {

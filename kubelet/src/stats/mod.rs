@@ -313,3 +313,20 @@ impl Listed {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_pod_drops_its_cpu_samples_and_all_abandoned_ones() {
+        let stats = Stats::default();
+        let current = Usage::now(0, Memory::default());
+        stats.cpu_rate("abandoned", Timestamp::UNIX_EPOCH, &Usage::default());
+        for key in ["ended", "ended/container", "running"] {
+            stats.cpu_rate(key, Timestamp::UNIX_EPOCH, &current);
+        }
+        stats.forget("ended");
+        assert_eq!(stats.cpu.lock().keys().collect::<Vec<_>>(), ["running"]);
+    }
+}
