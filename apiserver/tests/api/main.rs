@@ -67,6 +67,11 @@ mod writes;
 
 use serde_json::{Value, json};
 
+/// Returns whether the tests run as a part of `cluster/test.sh --all`, where they try more of their cases.
+fn is_full_run() -> bool {
+    std::env::var("KEELSON_TEST_ALL").is_ok_and(|value| value == "1")
+}
+
 /// `spec` of a small valid Pod.
 fn pod(name: &str, labels: Value) -> Value {
     json!({

@@ -6,6 +6,7 @@ use super::harness::{Cluster, JSON, User, until};
 use super::peer::Peer;
 use super::{DEFINITIONS, definition_of};
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use http::{Method, Request};
 use keelson_machinery::tree::items;
 use serde_json::{Value, json};
@@ -14,6 +15,8 @@ use std::collections::BTreeSet;
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 const METHODS: [Method; 5] = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
 const REQUESTS_AT_ONCE: usize = 8;
+/// Outside `cluster/test.sh --all`, one request in so many is compared with the stock server. All are checked for an escape.
+const COMPARISON_STEP: usize = 7;
 
 /// A resource or a subresource, as discovery lists it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -155,14 +158,15 @@ async fn outcome(admin: &User, case: &Case) -> (u16, bool) {
 }
 
 /// What is wrong with our response, if anything is.
-async fn judge(stock: &User, ours: &User, case: &Case) -> Option<String> {
-    let (theirs, own) = tokio::join!(outcome(stock, case), outcome(ours, case));
+async fn judge(stock: Option<&User>, ours: &User, case: &Case) -> Option<String> {
+    let own = outcome(ours, case).await;
+    let theirs = OptionFuture::from(stock.map(|stock| outcome(stock, case))).await;
     let is_refusal = |(code, is_no_route): (u16, bool)| is_no_route || matches!(code, 403 | 405);
-    let is_alike = match case.is_in_scope {
+    let is_alike = theirs.is_none_or(|theirs| match case.is_in_scope {
         // Both must reach a handler, or neither. What the handler makes of the body is for other tests.
         true => is_refusal(theirs) == is_refusal(own) && (!is_refusal(own) || theirs.0 == own.0),
         false => theirs == own,
-    };
+    });
     let is_open_to_all = case.path.contains("/v1/selfsubject");
     let has_escaped = case.user == "owner" && !case.is_in_scope && !is_refusal(own) && !is_open_to_all;
     let Case { user, method, path, .. } = case;
@@ -188,7 +192,10 @@ async fn every_path_has_the_scope_that_it_has_in_the_stock_server() {
     assert_eq!(resources, discover(stock).await);
     let cases: Vec<Case> = resources.iter().flat_map(cases).collect();
     assert!(cases.len() > 3000, "{}", cases.len());
-    let judged = futures::stream::iter(&cases).map(|case| judge(stock, ours, case));
+    let step = if crate::is_full_run() { 1 } else { COMPARISON_STEP };
+    let judged = futures::stream::iter(&cases)
+        .enumerate()
+        .map(|(number, case)| judge((number % step == 0).then_some(stock), ours, case));
     let faults: Vec<Option<String>> = judged.buffered(REQUESTS_AT_ONCE).collect().await;
     let faults: Vec<String> = faults.into_iter().flatten().collect();
     assert!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));

@@ -152,10 +152,8 @@ impl Case {
 #[tokio::test]
 async fn work_grows_with_the_length_of_every_list_and_not_faster() {
     let cluster = Cluster::start().await;
-    let (admin, is_all) = (
-        cluster.admin(),
-        std::env::var("KEELSON_TEST_ALL").is_ok_and(|v| v == "1"),
-    );
+    let admin = cluster.admin();
+    let is_all = crate::is_full_run();
     let mut kinds = alike::kinds();
     // Pods come first: their spec is checked in more ways than a template's.
     kinds.sort_by_key(|kind| kind.object["kind"] != "Pod");

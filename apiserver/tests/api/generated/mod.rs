@@ -16,9 +16,12 @@ use serde_json::Value;
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
-/// One case in so many runs by default. A prime, so that no value of a field is always left out.
-const SAMPLE: usize = 11;
-const SAMPLE_MIN: usize = 2000;
+/// The distance between the cases of the default sample. It is a prime, so that no value of a field is always left out.
+const SAMPLE_STEP: usize = 47;
+/// The same distance in `cluster/test.sh --all`.
+const FULL_RUN_SAMPLE_STEP: usize = 11;
+/// The least number of cases that the generator must have.
+const CASES_MIN: usize = 22_000;
 const AT_ONCE: usize = 8;
 
 /// Allocated addresses, and the structures of Go that a message shows. Hand-written cases compare the common ones.
@@ -111,6 +114,11 @@ async fn generated_objects_get_the_answers_of_upstream() {
     let pair = Pair::new(&cluster, &peer).await;
     let chosen = std::env::var("KEELSON_GENERATED").ok().map(|r| Regex::new(&r).unwrap());
     let known = known_differences();
+    let step = if crate::is_full_run() {
+        FULL_RUN_SAMPLE_STEP
+    } else {
+        SAMPLE_STEP
+    };
     let (mut seen, mut count, mut wrong) = (HashSet::new(), 0, Vec::new());
     for kind in alike::kinds() {
         let served = kind.served();
@@ -129,7 +137,7 @@ async fn generated_objects_get_the_answers_of_upstream() {
                 .filter(|c| c.pointer.starts_with("/status") == (verb == Verb::Status));
             let cases = cases.map(|c| (format!("{}.{} {verb:?} {}", served.kind, served.version, c.title), c));
             let cases = cases.enumerate().filter(|(i, (title, _))| {
-                !known.is_match(title) && chosen.as_ref().map_or(i % SAMPLE == 0, |r| r.is_match(title))
+                !known.is_match(title) && chosen.as_ref().map_or(i % step == 0, |r| r.is_match(title))
             });
             let differences = stream::iter(cases).map(async |(_, (title, change))| {
                 let [ours, peer] = send(&pair, &kind, verb, change).await.map(|a| outcome(&a, change));
@@ -146,6 +154,9 @@ async fn generated_objects_get_the_answers_of_upstream() {
         .filter(|k| k.is_stored() && k.version == "v1");
     let missed = stored.find(|kind| !seen.contains(&kind.id));
     assert_eq!(missed.map(|kind| &kind.kind), None, "a kind has no object in cases/");
-    assert!(count >= if chosen.is_some() { 1 } else { SAMPLE_MIN }, "{count} cases");
+    assert!(
+        count >= if chosen.is_some() { 1 } else { CASES_MIN / step },
+        "{count} cases"
+    );
     eprintln!("{count} cases");
 }

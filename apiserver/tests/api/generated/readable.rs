@@ -240,7 +240,7 @@ async fn whatever_is_accepted_is_read_and_deleted() {
     let (pair, ours) = (Pair::new(&cluster, &peer).await, cluster.admin());
     let variable = |name| std::env::var(name).ok();
     let chosen = variable("KEELSON_GENERATED").map(|pattern| Regex::new(&pattern).unwrap());
-    let runs_all = chosen.is_some() || variable("KEELSON_TEST_ALL").is_some_and(|all| all == "1");
+    let runs_all = chosen.is_some() || crate::is_full_run();
     let seed = variable("KEELSON_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut rng = StdRng::seed_from_u64(seed);
 
