@@ -38,6 +38,17 @@ pub fn begin_with_small_pages() {
     }
 }
 
+/// Returns the free pages of the system's allocator to the kernel. That allocator holds buffers and all of RocksDB.
+///
+/// By itself, glibc releases only the end of each of its heaps, so one live block keeps all the free ones below it.
+pub fn release_free_pages() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: it has no preconditions, and touches only free blocks.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// For `#[global_allocator]`.
 pub struct Allocator;
 

@@ -20,6 +20,7 @@ mod datastore_health;
 pub mod datastore_quota;
 mod dns;
 mod dns_objects;
+mod free_memory;
 pub mod identity;
 mod images;
 mod informers;
@@ -80,6 +81,7 @@ pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Resu
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
     requests::start(&ctx);
+    free_memory::start(stop.clone());
     cluster_settings::start(&ctx, &ready);
     match &ctx.master {
         Some(master) => addons::start(&ctx, master),

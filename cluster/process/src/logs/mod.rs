@@ -4,12 +4,14 @@ mod format;
 
 pub use format::Format;
 
+use keelson_log_throttle::RaftWarningThrottle;
 use keelson_stdx::{LogFile, Rotation, log_level};
 use parking_lot::Mutex;
 use std::io::Write;
 use std::path::Path;
 use tracing::Subscriber;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 /// Size at which the log file is set aside, bytes; one older file is kept.
@@ -117,7 +119,7 @@ fn subscriber<W: Write + 'static>(
         tracing::warn!(filter = level, "the level of the log has changed");
         Ok(())
     }));
-    builder.finish()
+    builder.finish().with(RaftWarningThrottle::default())
 }
 
 /// Libraries stay quiet unless `level` names them.

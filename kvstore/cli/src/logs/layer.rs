@@ -2,6 +2,7 @@
 
 use super::{LOGGER, Line};
 use crate::notice::Level;
+use keelson_log_throttle::RaftWarningThrottle;
 use serde_json::Value;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -18,7 +19,10 @@ struct Lines {
 }
 
 pub fn install(level: Level) -> Result<(), TryInitError> {
-    Registry::default().with(Lines { level }).try_init()
+    Registry::default()
+        .with(Lines { level })
+        .with(RaftWarningThrottle::default())
+        .try_init()
 }
 
 fn level_of(level: tracing::Level) -> Level {
