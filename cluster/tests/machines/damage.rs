@@ -17,7 +17,7 @@ const STORE: &str = "cd $D; find store -type f ! -name LOCK -printf '%p %s %T@\\
 /// The next case needs the tables that the plan names.
 const RESET_STORE: &str = "[ ! -e /var/lib/store ] || { rm -r $D/store; cp -a /var/lib/store $D/store; }";
 const STOP_CONTAINERD: &str = "pid=$(cat /run/keelson/keelson/containerd.pid); \
-                               while grep -qs containerd.toml /proc/$pid/cmdline; do kill $pid; sleep 0.02; done";
+                               while grep -qs containerd.toml /proc/$pid/cmdline; do kill $pid || break; sleep 0.02; done";
 
 pub fn cases() -> Vec<Case> {
     vec![alone(
