@@ -101,6 +101,9 @@ async fn locks(channel: &Channel) -> Vec<String> {
     grant(channel, 0xe5, 600).await;
     let gone = wait(0xe5);
     until_keys(channel, 2).await;
+    // On both sides, the key stays if the call ends before the server has seen the result of writing it.
+    // A further write gets its result after that one.
+    grant(channel, 0xf6, 600).await;
     gone.abort();
     until_keys(channel, 1).await;
     story.tell(
