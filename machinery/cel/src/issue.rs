@@ -58,6 +58,10 @@ impl Issues {
             }
             return write!(f, "ERROR: <input>:-1:0: {}", issue.message);
         };
+        // For the Go library, an empty expression has no first column, and no line to show.
+        if self.text.is_empty() {
+            return write!(f, "ERROR: <input>:1:0: {}", issue.message);
+        }
         let (line, column, text) = self.place(at);
         write!(f, "ERROR: <input>:{line}:{}: {}", column + 1, issue.message)?;
         if text.chars().count() > SHOWN_LINE_MAX {
