@@ -269,7 +269,10 @@ impl Cluster {
             election: ELECTION,
             ..Timers::default()
         };
-        options.end_mark = Some(place.dir.join(END_MARK_FILE));
+        // With a mark, the member would notice these lies, and the simulator's own checks would not be tested.
+        if !matches!(lie, Lie::NoSync | Lie::NoVotes) {
+            options.end_mark = Some(place.dir.join(END_MARK_FILE));
+        }
         options.segment_bytes = SEGMENT_BYTES;
         options.flush_entries = FLUSH_ENTRIES;
         options.catchup_entries = CATCHUP_ENTRIES;

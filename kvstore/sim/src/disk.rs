@@ -245,10 +245,6 @@ impl Disk for SimDisk {
     }
 
     fn write_end_mark(&self, file: &File, bytes: &[u8], sync: bool) -> io::Result<()> {
-        // With a mark, the member would notice the lie, and the simulator's own checks would not be tested.
-        if matches!(self.lie, Lie::NoSync | Lie::NoVotes) {
-            return Ok(());
-        }
         if self.lie == Lie::EarlyMark {
             return file.write_all_at(bytes, 0);
         }
