@@ -158,6 +158,9 @@ impl Client {
             let (mut responses, under_way, tie) = state?;
             let next = loop {
                 match runtime::timeout(stall, responses.next()).await {
+                    // This call is complete, and openraft would charge the error to the next one and ignore its
+                    // responses. If every call ended like this, the follower would never get further.
+                    Ok(Some(Err(_))) if tie.has_ended() && under_way.lock().is_empty() => return None,
                     Ok(Some(next)) => break next,
                     Ok(None) if under_way.lock().is_empty() => return None,
                     // openraft would take an end for a success.

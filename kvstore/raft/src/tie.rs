@@ -23,6 +23,13 @@ struct Input<T> {
 /// When it is dropped, the stream is too, at once, and whoever reads it is told its end.
 pub(crate) struct Tie<T>(Arc<Mutex<Input<T>>>);
 
+impl<T> Tie<T> {
+    /// Returns whether the stream has been read to its end.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.0.lock().stream.is_none()
+    }
+}
+
 impl<T> Drop for Tie<T> {
     fn drop(&mut self) {
         let (stream, waiting) = {

@@ -6,7 +6,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use keelson_mvcc::{AppliedState, StateMachine};
 use keelson_proto::peer as pb;
 use parking_lot::Mutex;
@@ -496,12 +496,14 @@ impl Cluster {
     /// Every running member holds the same commands at the same indexes, and all of `acked`.
     pub async fn agree(&self, acked: &BTreeSet<Bytes>) {
         let nodes: Vec<_> = self.running().map(|(_, n)| n).collect();
-        wait("the members do not come to hold the same", || {
+        let have_converged = becomes_true(|| {
             let first = nodes[0].machine().commands();
             nodes.iter().all(|n| n.machine().commands() == first)
                 && nodes.iter().all(|n| n.applied_index() == nodes[0].applied_index())
         })
         .await;
+        let states: Vec<String> = nodes.iter().copied().map(describe).collect();
+        assert!(have_converged, "the members do not converge: {states:#?}");
         let commands = nodes[0].machine().commands();
         let all: BTreeSet<Bytes> = commands.iter().map(|(_, c)| c.clone()).collect();
         assert_eq!(all.len(), commands.len(), "a command was applied twice");
@@ -515,12 +517,33 @@ pub async fn put(node: &Node<Recorder>, name: impl Into<String>) -> Result<Bytes
     node.propose(command.clone()).await.map(|_| command)
 }
 
+/// Describes how far a member is, for the message of a failed test.
+fn describe(node: &Node<Recorder>) -> String {
+    format!(
+        "member {}: term {}, leader {:?}, last entry {:?}, committed {}, applied {}, {} commands, followers {:?}, failure {:?}",
+        node.node_id(),
+        node.term(),
+        node.leader(),
+        node.last_log_entry(),
+        node.committed_index(),
+        node.applied_index(),
+        node.machine().commands().len(),
+        node.progress().ok(),
+        node.failed().now_or_never(),
+    )
+}
+
 pub async fn wait(what: &str, until: impl Fn() -> bool) {
+    assert!(becomes_true(until).await, "{what}");
+}
+
+/// Returns whether the condition holds within [`PATIENCE`].
+async fn becomes_true(until: impl Fn() -> bool) -> bool {
     let waited = tokio::time::timeout(PATIENCE, async {
         while !until() {
             // What is waited for has no bell of its own; the bound is above.
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
-    waited.await.unwrap_or_else(|_| panic!("{what}"));
+    waited.await.is_ok()
 }

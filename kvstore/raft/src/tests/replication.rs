@@ -4,7 +4,7 @@ use super::{
     scripted::{Answer, Scripted, streamed},
 };
 use crate::{
-    Timers,
+    Timers, TransportError,
     network::{Client, Network},
     runtime,
     types::{Types, Vote},
@@ -124,6 +124,28 @@ async fn answers_that_end_when_all_are_given_end_the_call() {
     assert!(matches!(answers.next().await, Some(Ok(Ok(None)))));
     ends.answers = unbounded_channel().0;
     assert!(answers.next().await.is_none());
+}
+
+#[tokio::test]
+async fn a_broken_connection_fails_a_call_unless_that_is_complete() {
+    for (have_requests_ended, has_responded) in [(true, true), (true, false), (false, true), (false, false)] {
+        let (mut client, mut ends, input) = client().await;
+        let mut responses = call(&mut client, input).await;
+        ends.request().await;
+        if has_responded {
+            ends.answer();
+            assert!(matches!(responses.next().await, Some(Ok(Ok(None)))));
+        }
+        if have_requests_ended {
+            ends.requests = unbounded_channel().0;
+            assert!(ends.read.recv().await.is_none());
+        }
+        let broken = TransportError::Unreachable("broken".to_owned());
+        ends.answers.send(Err(broken)).unwrap();
+
+        let has_failed = matches!(responses.next().await, Some(Err(_)));
+        assert_eq!(has_failed, !(have_requests_ended && has_responded));
+    }
 }
 
 #[tokio::test]
