@@ -5,9 +5,9 @@ use std::cell::RefCell;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 /// How long an ending thread waits for the blocking work that it has started.
 const END_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,6 +32,9 @@ impl ThreadLoad {
     }
 }
 
+/// A function that runs a thread's runtime until the pool ends.
+type BlockOn = fn(&Runtime, WaitForCancellationFutureOwned);
+
 /// A thread with a runtime of its own. Its tasks stay on it, so a connection and its calls share no lock across cores.
 struct Lane {
     runtime: Handle,
@@ -41,7 +44,7 @@ struct Lane {
 }
 
 impl Lane {
-    fn start(name: &str, end: CancellationToken) -> std::io::Result<Lane> {
+    fn start(name: &str, end: CancellationToken, block_on: BlockOn) -> std::io::Result<Lane> {
         let (started, runtime) = std::sync::mpsc::channel();
         let load = Arc::default();
         let own_load = Arc::downgrade(&load);
@@ -49,7 +52,7 @@ impl Lane {
             Ok(runtime) => {
                 LOAD.set(own_load);
                 drop(started.send(Ok(runtime.handle().clone())));
-                runtime.block_on(end.cancelled());
+                block_on(&runtime, end.cancelled_owned());
                 runtime.shutdown_timeout(END_TIMEOUT);
             }
             Err(error) => drop(started.send(Err(error))),
@@ -70,6 +73,7 @@ pub struct ThreadPool {
     size: usize,
     lanes: Arc<Mutex<Vec<Lane>>>,
     end: CancellationToken,
+    block_on: Option<BlockOn>,
 }
 
 impl ThreadPool {
@@ -80,7 +84,14 @@ impl ThreadPool {
             size,
             end,
             lanes: Arc::default(),
+            block_on: None,
         }
+    }
+
+    /// Makes the threads call this function in place of [`Runtime::block_on`].
+    pub fn with_block_on(mut self, block_on: BlockOn) -> ThreadPool {
+        self.block_on = Some(block_on);
+        self
     }
 
     /// How many threads it may have.
@@ -108,7 +119,7 @@ impl ThreadPool {
         let tasks = |lane: &Lane| Arc::strong_count(&lane.load) - 1;
         let mut lanes = self.lanes.lock();
         if lanes.len() < self.size && lanes.iter().all(|lane| tasks(lane) > 0) && !self.end.is_cancelled() {
-            match Lane::start(self.name, self.end.clone()) {
+            match Lane::start(self.name, self.end.clone(), self.block_on.unwrap_or(Runtime::block_on)) {
                 Ok(lane) => lanes.push(lane),
                 Err(error) => tracing::warn!(%error, name = self.name, "start a thread; the others take its work"),
             }

@@ -106,6 +106,41 @@ fn slow_disks_and_slow_syncs_delay_writes_until_they_are_quick_again() {
 }
 
 #[test]
+fn fast_disks_that_all_stall_at_once_keep_their_leader() {
+    stall_all_disks("--serving-threads=1");
+}
+
+#[test]
+fn fast_disks_that_all_stall_at_once_keep_their_leader_with_several_threads() {
+    stall_all_disks("--serving-threads=2");
+}
+
+fn stall_all_disks(threads_flag: &str) {
+    let stall = Duration::from_secs(4);
+    let stage = Stage::set(&[Kind::FsyncSlow], &[threads_flag]);
+    let world = &stage.world;
+    // After quick syncs, Raft's own thread makes the next one.
+    for _ in 0..50 {
+        stage.put(1, "key", "before").unwrap();
+    }
+    let term = stage.term(1).unwrap();
+
+    for node in world.nodes() {
+        world.sync_fault(node, Some(SyncFault::Slow(stall))).unwrap();
+    }
+    let duration = stage.put(1, "key", "during").unwrap();
+    assert!(duration >= stall, "the disks did not stall");
+    for node in world.nodes() {
+        world.sync_fault(node, None).unwrap();
+    }
+
+    for node in world.nodes() {
+        stage.put(node, "key", "after").unwrap();
+        assert_eq!(stage.term(node), Ok(term));
+    }
+}
+
+#[test]
 fn a_member_whose_sync_fails_does_not_go_on() {
     let stage = Stage::set(&[Kind::FsyncError], &[]);
     let world = &stage.world;

@@ -96,6 +96,13 @@ impl Stage {
         Ok(answer.kvs.first().map(|kv| client::text(&kv.value)))
     }
 
+    /// Returns the Raft term in which a member serves a linearizable read.
+    pub fn term(&self, node: usize) -> Result<u64, String> {
+        let range = self.clients[node - 1].range(client::get("key"));
+        let response = self.runtime.block_on(range).map_err(|error| error.to_string())?;
+        Ok(response.header.unwrap().raft_term)
+    }
+
     /// Does these faults one after another, heals after each, and returns what was written down.
     pub fn play(&self, faults: impl IntoIterator<Item = (Fault, u64)>) -> Vec<FaultRecord> {
         let recorder = Arc::new(Recorder::create(&self.folder, Clock::begin()).unwrap());

@@ -104,7 +104,7 @@ fn run(settings: &Settings) -> Result<End, String> {
         .enable_all()
         .build()
         .map_err(|e| format!("start the runtime: {e}"))?;
-    let end = runtime.block_on(serve(settings, &data_dir));
+    let end = keelson_kvstore::block_on_with_standby(&runtime, serve(settings, &data_dir));
     if let Ok(End::Signal(_)) = end {
         // Whatever a start that was given up has under way on other threads is not waited for.
         runtime.shutdown_background();

@@ -41,7 +41,7 @@ impl LogStore {
         published: Arc<Published>,
         timers: Timers,
     ) -> Self {
-        let scribe = Scribe::start(wal.clone(), demand);
+        let scribe = Scribe::start(wal.clone(), demand, published.clone());
         LogStore {
             wal,
             scribe,

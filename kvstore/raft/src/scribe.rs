@@ -3,7 +3,11 @@
 //! A wake-up of another thread and the one back cost more than half a sync on a fast disk. So when everything that is
 //! proposed here waits for the log already, and nothing else is ready to run, the write is done where its callers wait
 //! anyway. While more is under way, or others read here, the thread writes and this one goes on.
+//!
+//! A member of a group must send and answer heartbeats while its disk hangs, so it writes on this thread only if that
+//! has a standby ([`runtime::block_on_with_standby`]).
 use crate::runtime;
+use crate::watcher::Published;
 use keelson_wal::{Callback, Entry, Error, Wal};
 use std::sync::{
     Arc,
@@ -41,9 +45,9 @@ struct Held {
 
 impl Scribe {
     /// Its task ends with it.
-    pub(crate) fn start(wal: Wal, demand: Arc<Demand>) -> Arc<Scribe> {
+    pub(crate) fn start(wal: Wal, demand: Arc<Demand>, published: Arc<Published>) -> Arc<Scribe> {
         let shared = Arc::<Held>::default();
-        runtime::spawn(run(wal.clone(), demand.clone(), shared.clone()));
+        runtime::spawn(run(wal.clone(), demand.clone(), shared.clone(), published));
         Arc::new(Scribe { wal, demand, shared })
     }
 
@@ -68,7 +72,7 @@ impl Drop for Scribe {
     }
 }
 
-async fn run(wal: Wal, demand: Arc<Demand>, shared: Arc<Held>) {
+async fn run(wal: Wal, demand: Arc<Demand>, shared: Arc<Held>, published: Arc<Published>) {
     let mut reads_before = 0;
     loop {
         shared.bell.notified().await;
@@ -84,8 +88,17 @@ async fn run(wal: Wal, demand: Arc<Demand>, shared: Arc<Held>) {
         reads_before = reads;
         if is_read || held > ENTRIES_HERE_MAX || demand.proposals.load(Ordering::Relaxed) > held {
             wal.wake();
-        } else {
+            continue;
+        }
+        let log = wal.clone();
+        if runtime::call_with_standby(move || log.write_here()) {
+            continue;
+        }
+        let is_only_voter = published.reads_are_local.load(Ordering::Acquire);
+        if is_only_voter {
             wal.write_here();
+        } else {
+            wal.wake();
         }
     }
 }

@@ -64,6 +64,7 @@ mod watch;
 
 pub use cluster::ids::member_id;
 pub use http::without_secrets;
+pub use keelson_raft::runtime::block_on_with_standby;
 pub use kv::{Answer, Kv, WatchResponses};
 pub use listener::PeerCertificate;
 pub use server::{Ended, Server};

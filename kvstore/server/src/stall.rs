@@ -107,6 +107,7 @@ impl Stalls {
     /// Logs stalls until this is dropped. That takes a thread, since a stalled sync may be blocking the runtime.
     pub fn start_logging(self: &Arc<Self>) -> std::io::Result<()> {
         let stalls = Arc::downgrade(self);
+        let runtime = tokio::runtime::Handle::current();
         let watch = move || {
             while let Some(pending) = stalls.upgrade().map(|stalls| stalls.latency().pending) {
                 let time_left = WARN_AFTER.checked_sub(pending);
@@ -115,6 +116,8 @@ impl Stalls {
                         seconds = pending.as_secs(),
                         "the disk has stalled: a write or sync has not returned"
                     );
+                    // The blocked worker may be the last that polled the sockets. A new task wakes another worker.
+                    runtime.spawn(async {});
                 }
                 std::thread::sleep(time_left.unwrap_or(WARNING_INTERVAL));
             }

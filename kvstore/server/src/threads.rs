@@ -5,7 +5,7 @@
 
 use crate::{Error, status};
 use keelson_net::ThreadPool;
-use keelson_raft::runtime::{Bulky, spawn_blocking};
+use keelson_raft::runtime::{Bulky, block_on_with_standby, spawn_blocking};
 use std::sync::LazyLock;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -93,7 +93,7 @@ impl Threads {
         let split = usize::from(count > 1);
         let threads = Threads {
             clients: pool("kv-client", count * split),
-            raft: pool("kv-raft", split),
+            raft: pool("kv-raft", split).with_block_on(block_on_with_standby),
             bulk: pool("kv-bulk", count),
             end,
             home: Some(Handle::current()),
