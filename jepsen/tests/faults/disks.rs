@@ -128,8 +128,18 @@ fn stall_all_disks(threads_flag: &str) {
     for node in world.nodes() {
         world.sync_fault(node, Some(SyncFault::Slow(stall))).unwrap();
     }
-    let duration = stage.put(1, "key", "during").unwrap();
-    assert!(duration >= stall, "the disks did not stall");
+    std::thread::scope(|scope| {
+        let (sender, write_result) = std::sync::mpsc::channel();
+        let stage = &stage;
+        scope.spawn(move || drop(sender.send(stage.put(1, "key", "during"))));
+        assert!(write_result.recv_timeout(stall / 2).is_err(), "the disks did not stall");
+        // A linearizable read needs heartbeats, and the old value shows that it did not wait for the disks.
+        for node in world.nodes() {
+            assert_eq!(stage.get(node, "key"), Ok(Some("before".to_owned())));
+        }
+        assert!(write_result.try_recv().is_err(), "the reads waited for the disks");
+        write_result.recv().unwrap().unwrap();
+    });
     for node in world.nodes() {
         world.sync_fault(node, None).unwrap();
     }
