@@ -262,6 +262,7 @@ impl Inner {
 
         let waiters = Arc::new(Waiters::new(options.node_id));
         let parts = Parts {
+            node_id: options.node_id,
             wal: wal.clone(),
             machine: machine.clone(),
             progress: progress.clone(),

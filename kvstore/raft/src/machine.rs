@@ -142,6 +142,7 @@ pub(crate) enum Content {
 pub struct SnapshotData(pub(crate) Content);
 
 pub(crate) struct Parts {
+    pub node_id: u64,
     pub wal: Wal,
     pub machine: Arc<dyn AnyMachine>,
     pub progress: Arc<Progress>,
@@ -311,7 +312,12 @@ impl RaftStateMachine<Types> for MachineAdapter {
         }
         *self.snapshot.lock() = snapshot_meta(&state)?;
         self.note_state(&state)?;
-        tracing::info!(index = state.index, term = state.term, "installed a snapshot");
+        tracing::info!(
+            "local-member-id" = %format_args!("{:x}", self.parts.node_id),
+            index = state.index,
+            term = state.term,
+            "installed a snapshot"
+        );
         Ok(())
     }
 

@@ -199,7 +199,11 @@ impl Core {
             }
             break;
         }
-        tracing::info!("number-of-hashes-checked" = hashes, "finished compaction hash check");
+        tracing::info!(
+            "local-member-id" = hex(self.member_id),
+            "number-of-hashes-checked" = hashes,
+            "finished compaction hash check"
+        );
     }
 
     /// Raises the alarm for those that differ from the majority.
@@ -228,7 +232,7 @@ impl Core {
             );
         }
         if members.len() == 1 {
-            return all_the_same(own, compared, peers.len());
+            return all_the_same(self.member_id, own, compared, peers.len());
         }
         let quorum = peers.len().div_ceil(2) + 1;
         let majority = members
@@ -278,9 +282,10 @@ enum Compared {
     NotByAll,
 }
 
-fn all_the_same(own: Hashed, compared: usize, peers: usize) -> Compared {
+fn all_the_same(member_id: u64, own: Hashed, compared: usize, peers: usize) -> Compared {
     if compared == peers {
         tracing::info!(
+            "local-member-id" = hex(member_id),
             "number-of-peers-checked" = compared,
             revision = own.revision,
             compactRevision = own.compacted,

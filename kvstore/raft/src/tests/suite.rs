@@ -30,6 +30,7 @@ impl StoreBuilder<Types, LogStore, MachineAdapter, tempfile::TempDir> for Builde
         let machine = Arc::new(Erased(Arc::new(Recorder::new(&Persisted::default(), false))));
         let marker = Arc::new(Marker::of(dir.path()));
         let parts = Parts {
+            node_id: 1,
             wal: wal.clone(),
             machine,
             progress: Arc::new(Progress::default()),

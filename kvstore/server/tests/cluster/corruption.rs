@@ -90,7 +90,7 @@ async fn found(cluster: &Cluster, at: usize, id: u64) {
 async fn refusal(cluster: &mut Cluster, at: usize) -> String {
     match cluster.try_restart(at).await {
         Err(refused) => refused.to_string(),
-        Ok(()) => panic!("served, although: {:#?}", logged::lines("hash")),
+        Ok(()) => panic!("served, although: {:#?}", logged::lines_of_all_tests("hash")),
     }
 }
 
@@ -103,11 +103,7 @@ async fn a_damaged_member_refuses_to_start_and_a_healthy_one_does_not() {
         refused.contains(&format!("{id:x} found data inconsistency with peers")),
         "{refused}"
     );
-    let failed = logged::lines("checkInitialHashKV failed");
-    assert!(
-        failed.iter().any(|line| line.contains(&format!("{id:x}"))),
-        "{failed:?}"
-    );
+    assert!(!logged::lines_about(id, "checkInitialHashKV failed").is_empty());
     let healthy = (0..3).find(|n| *n != at).unwrap();
     // With the third gone, its own quorum has to be there again.
     cluster.tune = as_is;
@@ -142,15 +138,11 @@ async fn at_a_compaction_the_leader_finds_who_differs() {
     cluster.members[leader].kv().compact(compaction(6)).await.unwrap();
     found(&cluster, at, id).await;
     let leader = cluster.members[leader].id().await;
-    let mismatch = logged::lines("Detected compaction hash mismatch");
-    let from_leader = mismatch
-        .iter()
-        .find(|line| line.contains(&format!("{leader:x}")))
-        .unwrap();
+    let from_leader = logged::lines_about(leader, "Detected compaction hash mismatch").remove(0);
     assert!(from_leader.contains(&format!("{id:x}")), "{from_leader}");
     assert!(from_leader.contains("leader-revision=6"), "{from_leader}");
     eventually("the check is over", || async {
-        let over = logged::lines("finished compaction hash check");
+        let over = logged::lines_about(leader, "finished compaction hash check");
         over.iter()
             .any(|line| line.contains("number-of-hashes-checked=1"))
             .then_some(())
@@ -172,12 +164,13 @@ async fn members_with_the_same_data_pass_every_check() {
         cluster.members[0].put("k", &n.to_string()).await;
     }
     let leader = cluster.leader().await;
+    let leader_id = cluster.members[leader].id().await;
     for revision in [3, 7] {
         let compact = compaction(revision);
         cluster.members[leader].kv().compact(compact).await.unwrap();
     }
     eventually("the whole cluster is checked at its last compaction", || async {
-        let checked = logged::lines("successfully checked hash on whole cluster");
+        let checked = logged::lines_about(leader_id, "successfully checked hash on whole cluster");
         let this = |line: &&String| line.contains("revision=7") && line.contains("compactRevision=3");
         checked.iter().find(this).map(drop)
     })

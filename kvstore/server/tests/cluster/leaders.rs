@@ -138,7 +138,7 @@ async fn what_took_long_is_told_in_etcds_fields() {
     cluster.members[0].kv().range(range("slowly", "t")).await.unwrap();
     cluster.members[0].members().await;
     let shown = |text: &str, fields: &[&str]| {
-        let lines = logged::lines(text);
+        let lines = logged::lines_of_all_tests(text);
         let found = lines
             .iter()
             .find(|line| fields.iter().all(|field| line.contains(field)));

@@ -47,8 +47,16 @@ pub fn listen() {
     LISTENING.call_once(|| tracing::subscriber::set_global_default(Keep).unwrap());
 }
 
-/// The lines that contain a text.
-pub fn lines(text: &str) -> Vec<String> {
+/// Returns the lines that name a member and contain a text.
+pub fn lines_about(member_id: u64, text: &str) -> Vec<String> {
+    let member_id = format!("{member_id:x}");
+    let mut lines = lines_of_all_tests(text);
+    lines.retain(|line| line.contains(&member_id));
+    lines
+}
+
+/// Returns the lines that contain a text, also those of other tests. It is for lines that name no member.
+pub fn lines_of_all_tests(text: &str) -> Vec<String> {
     let lines = LINES.lock();
     lines.iter().filter(|line| line.contains(text)).cloned().collect()
 }
