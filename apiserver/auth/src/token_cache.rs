@@ -34,13 +34,7 @@ impl TokenCache {
 
     pub fn put(&self, token: TokenDigest, user: &UserInfo, now: Instant) {
         let mut users = self.0.lock();
-        // Sweeping only before the table grows keeps the cost for each token constant.
-        if users.len() == users.capacity() {
-            users.retain(|_, (until, _)| now < *until);
-            let remaining = users.len();
-            users.shrink_to(2 * remaining);
-            users.reserve(remaining);
-        }
+        keelson_stdx::sweep_before_growth(&mut users, |(until, _)| *until <= now);
         if users.len() >= TOKENS_MAX {
             users.clear();
         }

@@ -17,8 +17,11 @@ struct Entry<V> {
 type Slot<V> = Arc<OnceCell<Entry<V>>>;
 
 fn is_expired<V>(slot: &Slot<V>) -> bool {
-    slot.get()
-        .is_some_and(|entry| entry.fetched.elapsed() >= entry.lifetime)
+    match slot.get() {
+        Some(entry) => entry.fetched.elapsed() >= entry.lifetime,
+        // All of its callers have left before the response came.
+        None => Arc::strong_count(slot) == 1,
+    }
 }
 
 /// Keys are kept as digests: they may be long, or secret.
@@ -47,6 +50,7 @@ impl<V: Clone> Cache<V> {
 
     fn slot(&self, key: [u8; 32]) -> Slot<V> {
         let mut slots = self.0.lock();
+        keelson_stdx::sweep_before_growth(&mut slots, is_expired);
         if slots.len() >= ENTRIES_MAX {
             // At least half go, so that the sweep is rare.
             let mut room = 0..ENTRIES_MAX / 2;
@@ -57,5 +61,27 @@ impl<V: Clone> Cache<V> {
             *slot = Slot::default();
         }
         slot.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn expired_responses_and_abandoned_calls_do_not_pile_up() {
+        let cache = Cache::default();
+        cache.get_or(b"live", async { ("first", Duration::MAX) }).await;
+        for number in 0..1000_u32 {
+            cache
+                .get_or(&number.to_be_bytes(), async { ("", Duration::ZERO) })
+                .await;
+            drop(cache.slot(Sha256::digest(format!("abandoned {number}")).into()));
+        }
+        assert!(cache.0.lock().len() < 16);
+        assert_eq!(
+            cache.get_or(b"live", async { ("second", Duration::MAX) }).await,
+            "first"
+        );
     }
 }

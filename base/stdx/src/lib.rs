@@ -10,6 +10,7 @@ pub mod failure;
 mod interner;
 mod log_file;
 pub mod log_level;
+mod sweep;
 mod text;
 mod watched;
 
@@ -17,5 +18,6 @@ pub use backoff::Backoff;
 pub use errors::{error_chain, io_text};
 pub use interner::Interner;
 pub use log_file::{LogFile, Retention, Rotation};
+pub use sweep::sweep_before_growth;
 pub use text::{decode_text, read_limited, read_text};
 pub use watched::Watched;

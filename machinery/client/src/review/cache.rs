@@ -28,6 +28,7 @@ impl<K: Eq + Hash + Clone, V: Clone> Cache<K, V> {
 
     pub fn put(&self, key: K, value: V, now: Instant, keep: Duration) {
         let mut entries = self.entries.lock();
+        keelson_stdx::sweep_before_growth(&mut entries, |(until, _)| *until <= now);
         if entries.len() >= self.entries_max && !entries.contains_key(&key) {
             entries.retain(|_, (until, _)| *until > now);
         }
@@ -48,6 +49,16 @@ impl<K: Eq + Hash + Clone, V: Clone> Cache<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn expired_entries_go_long_before_the_limit() {
+        let cache = Cache::new(4096);
+        let start = Instant::now();
+        for second in 0..1000 {
+            cache.put(second, (), start + Duration::from_secs(second), Duration::from_secs(2));
+        }
+        assert!(cache.entries.lock().len() < 16);
+    }
 
     #[test]
     fn expires_and_stays_small() {
