@@ -130,6 +130,8 @@ impl Cluster {
     pub(crate) fn count(&self, rule: &Arc<Rule>) -> Counts {
         let mut tallies = self.tallies.lock();
         if !tallies.contains_key(&rule.id) {
+            // One that the journal no longer reaches would be counted afresh anyway, and its pods may be gone.
+            tallies.retain(|_, tally| self.changes_since(tally.revision).is_some());
             evict_oldest(&mut tallies, (ENTRIES_MAX / (self.len() + 1)).clamp(64, 512), |t| {
                 t.revision
             });
@@ -200,6 +202,30 @@ impl Counts {
         match self.per_node {
             true => self.in_domain_of(node).hash(digest),
             false => node.node.labels.get(&self.rule().key).hash(digest),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cache::JOURNAL_MIN;
+    use crate::framework::HOSTNAME;
+    use crate::testing::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_tallies_of_deleted_workloads_do_not_pile_up() {
+        let mut simulator = simulator("", &[node("first", ""), node("second", "")]);
+        for application in ["a", "b", "c"] {
+            let replica =
+                pod(application, "1").with("spec.topologySpreadConstraints", json!([spread(application, HOSTNAME)]));
+            let replica = simulator.decode(&replica.to_string()).unwrap();
+            simulator.schedule(&replica).unwrap();
+            assert_eq!(simulator.cluster.tallies.lock().len(), 1);
+            for _ in 0..JOURNAL_MIN {
+                simulator.cluster.put_pod(replica.clone(), "first");
+                simulator.cluster.remove_pod(replica.id);
+            }
         }
     }
 }

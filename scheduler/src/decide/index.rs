@@ -153,6 +153,12 @@ pub struct Index {
 }
 
 impl Index {
+    /// Returns the number of classes that have cells.
+    #[cfg(test)]
+    pub(super) fn indexed_classes(&self) -> usize {
+        self.views.values().filter(|view| view.cells.iter().len() > 0).count()
+    }
+
     /// `None` if the plain evaluator is needed, or is cheaper.
     pub(super) fn find<'c>(&mut self, search: &Search<'_, 'c>, state: &mut CycleState) -> Option<Answer<'c>> {
         let Search {
@@ -163,6 +169,16 @@ impl Index {
         } = *search;
         let plan = Plan::new(search, state)?;
         if !self.views.contains_key(&plan.id) {
+            // Cells that the journal no longer reaches would be built afresh anyway, and their class may be gone.
+            for view in self.views.values_mut() {
+                if view
+                    .revision
+                    .take_if(|revision| cluster.changes_since(*revision).is_none())
+                    .is_some()
+                {
+                    view.cells = Cells::default();
+                }
+            }
             evict_oldest(
                 &mut self.views,
                 (PLACES_MAX / (cluster.len() + 1)).clamp(16, 256),

@@ -258,3 +258,19 @@ fn a_wrong_answer_of_the_index_is_counted_and_not_used() {
         assert_eq!([decider.equal.get(), decider.different.get()], [1, 1]);
     }
 }
+
+#[test]
+fn the_cells_of_deleted_workloads_do_not_pile_up() {
+    let mut live = simulator("", &[node("first", ""), node("second", "")]);
+    let mut decider = Decider::new(&Registry::default());
+    for cpu in ["1", "2", "3"] {
+        let pod = live.decode(&pod("replica", cpu).to_string()).unwrap();
+        block_on(decider.decide(&live.profile(&pod).unwrap(), &live.cluster, &pod, None)).unwrap();
+        assert_eq!(decider.index.indexed_classes(), 1);
+        let last_use = live.cluster.revision();
+        while live.cluster.changes_since(last_use).is_some() {
+            live.cluster.put_pod(pod.clone(), "first");
+            live.cluster.remove_pod(pod.id);
+        }
+    }
+}
