@@ -1,7 +1,7 @@
 //! What the informers of one component cannot list or read.
 use crate::Client;
 use crate::reflector::Unreadable;
-use keelson_metrics::Registry;
+use keelson_metrics::{Counter, Family, Registry};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -20,7 +20,11 @@ struct State {
     last_id: u64,
     /// By reflector; only those that have had a failure.
     failures: BTreeMap<u64, Failures>,
+    /// The resource of each running reflector.
+    resources: BTreeMap<u64, String>,
     metrics: Option<Registry>,
+    /// The counters of unreadable objects, from the first such object on.
+    unreadable_counters: Option<Arc<Family<Counter>>>,
     event_client: Option<Client>,
 }
 
@@ -71,9 +75,11 @@ impl Health {
     pub(crate) fn record(&self, resource: String) -> Record {
         let mut state = self.0.lock();
         state.last_id += 1;
+        let id = state.last_id;
+        state.resources.insert(id, resource.clone());
         Record {
             health: self.clone(),
-            id: state.last_id,
+            id,
             resource,
         }
     }
@@ -129,6 +135,7 @@ impl Record {
             let help = "Versions of objects that an informer could not read.";
             let family = registry.counters("informer_unreadable_objects_total", help, &["resource"]);
             family.with(&[&self.resource]).inc();
+            self.health.0.lock().unreadable_counters = Some(family);
         }
         is_new
     }
@@ -144,6 +151,13 @@ impl Record {
 
 impl Drop for Record {
     fn drop(&mut self) {
-        self.health.0.lock().failures.remove(&self.id);
+        let mut state = self.health.0.lock();
+        state.failures.remove(&self.id);
+        state.resources.remove(&self.id);
+        if let Some(counters) = &state.unreadable_counters
+            && !state.resources.values().any(|resource| *resource == self.resource)
+        {
+            counters.retain(&|labels| *labels[0] != *self.resource);
+        }
     }
 }

@@ -174,6 +174,7 @@ impl Reloader {
         }
         let config = Arc::new(config);
         *self.resolver.config.write() = config.clone();
+        self.resolver.metrics.keep_only(&config);
         self.pages
             .retain(|address, _| config.pages.contains_key(&address.port()));
         for port in config.pages.keys() {

@@ -389,6 +389,15 @@ async fn an_unreadable_object_is_reported_and_never_taken_for_deleted() {
         assert!(reported().is_empty());
         drop(w);
         assert_eq!(r.fake.next().await.param("resourceVersion"), Some("13"));
+
+        drop(r.health.record("configmaps".into()));
+        assert!(
+            metrics.render().contains("configmaps"),
+            "an informer of that resource still runs"
+        );
+        r.stop.cancel();
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        assert!(!metrics.render().contains("configmaps"), "{}", metrics.render());
     }
 }
 

@@ -2,13 +2,14 @@
 
 use super::{Request, code_name};
 use crate::answer::Resolver;
-use crate::corefile::{Directive, Problem};
+use crate::corefile::{Config, Directive, Problem};
 use crate::server;
 use hickory_proto::op::Message;
 use hickory_proto::rr::{Name, RecordType};
 use hyper::header::CONTENT_TYPE;
 use hyper_util::rt::TokioIo;
 use keelson_metrics::{Counter, Exponential, Family, Histogram, Registry};
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,6 +86,18 @@ impl Metrics {
             ),
             registry,
         }
+    }
+
+    /// Drops the series of the zones that a configuration does not have.
+    pub fn keep_only(&self, config: &Config) {
+        let zones: HashSet<String> = config
+            .servers
+            .iter()
+            .flat_map(|server| &server.zones.0)
+            .map(Name::to_ascii)
+            .collect();
+        self.registry
+            .forget(["server", "zone"], &|[_, zone]| !zones.contains(zone));
     }
 
     /// Counts one query.

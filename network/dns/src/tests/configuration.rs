@@ -125,3 +125,35 @@ fn forwarded_records_of_any_type_arrive_unchanged() {
         }
     });
 }
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
+fn the_series_of_a_zone_go_with_its_server_block() {
+    with_server(async |server| {
+        let block = |zone: &str| format!("{zone} {{\n prometheus :9153\n hosts {{\n 192.0.2.1 www.{zone}\n }}\n}}\n");
+        let has_series = async |zone: &str| get(9153, "/metrics").await.contains(&format!("zone=\"{zone}.\""));
+        configure(
+            &server,
+            "coredns",
+            json!({"Corefile": block("kept.test") + &block("removed.test")}),
+        );
+        server
+            .expect(&[
+                ("www.kept.test. A", "A 192.0.2.1"),
+                ("www.removed.test. A", "A 192.0.2.1"),
+            ])
+            .await;
+        until("an open port", async || {
+            TcpStream::connect("127.0.0.1:9153").await.is_ok()
+        })
+        .await;
+        assert!(has_series("removed.test").await);
+
+        configure(&server, "coredns", json!({"Corefile": block("kept.test")}));
+        until("no series of the removed zone", async || {
+            !has_series("removed.test").await
+        })
+        .await;
+        assert!(has_series("kept.test").await);
+    });
+}
