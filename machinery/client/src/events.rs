@@ -3,7 +3,7 @@
 mod correlate;
 
 use crate::{Api, Client, Patch, PatchParams, Result};
-use correlate::{Correlator, Outcome};
+use correlate::{Correlator, Outcome, RETENTION};
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 /// Events that wait to be written.
 const QUEUE_EVENTS_MAX: usize = 1000;
@@ -96,7 +97,17 @@ fn metadata(about: &ObjectReference, now: Timestamp) -> ObjectMeta {
 
 async fn write(client: Client, mut waiting: mpsc::Receiver<Event>) {
     let mut correlator = Correlator::default();
-    while let Some(event) = waiting.recv().await {
+    let mut next_sweep = Instant::now() + RETENTION;
+    loop {
+        let event = match timeout_at(next_sweep, waiting.recv()).await {
+            Ok(Some(event)) => event,
+            Ok(None) => return,
+            Err(_) => {
+                correlator.forget_unused();
+                next_sweep = Instant::now() + RETENTION;
+                continue;
+            }
+        };
         // The leader has recorded the same.
         if client.is_standing_by() {
             continue;
@@ -223,5 +234,25 @@ mod tests {
         third.fail("connection refused");
         let fourth = fake.next().await;
         assert_eq!(fourth.method, "PATCH", "tried again after a pause");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_event_is_forgotten_when_it_has_not_repeated_for_long() {
+        let fake = Fake::new();
+        let recorder = EventRecorder::new(fake.client(), "kubelet", "n1");
+        let short = RETENTION - Duration::from_secs(1);
+        for (pause, count) in [
+            (Duration::ZERO, 1),
+            (short, 2),
+            (short, 3),
+            (short, 4),
+            (2 * RETENTION, 1),
+        ] {
+            tokio::time::sleep(pause).await;
+            recorder.event(&ObjectReference::default(), "Warning", "BackOff", "again".into());
+            let request = fake.next().await;
+            assert_eq!(request.json()["count"], count);
+            request.status(403, "Forbidden");
+        }
     }
 }

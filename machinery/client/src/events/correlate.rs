@@ -15,6 +15,8 @@ const SIMILAR_WINDOW: Duration = Duration::from_secs(600);
 /// Events of one source about one object: a burst, then one in five minutes.
 const SPAM_BURST: f64 = 25.0;
 const SPAM_REFILL_SECONDS: f64 = 300.0;
+/// The time after which an unused entry may go: its burst is whole again, and its event has expired.
+pub(super) const RETENTION: Duration = Duration::from_secs((SPAM_BURST * SPAM_REFILL_SECONDS) as u64);
 
 pub(super) enum Outcome {
     Create(Event),
@@ -117,6 +119,13 @@ impl Correlator {
         }
     }
 
+    /// Drops the entries that were not used since the previous call.
+    pub fn forget_unused(&mut self) {
+        self.similar.start_generation();
+        self.seen.start_generation();
+        self.spam.start_generation();
+    }
+
     /// Takes what the server answered as the event to count up next time.
     pub fn written(&mut self, event: &Event) {
         let seen = Seen {
@@ -184,10 +193,13 @@ impl<K, V> Default for Memory<K, V> {
 }
 
 impl<K: Eq + Hash, V> Memory<K, V> {
+    fn start_generation(&mut self) {
+        self.old = std::mem::take(&mut self.new);
+    }
     fn insert(&mut self, key: K, value: V) {
         self.old.remove(&key);
         if self.new.len() >= ENTRIES_MAX / 2 {
-            self.old = std::mem::take(&mut self.new);
+            self.start_generation();
         }
         self.new.insert(key, value);
     }
@@ -197,7 +209,7 @@ impl<K: Eq + Hash, V> Memory<K, V> {
     fn entry(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
         let value = self.old.remove(&key).or_else(|| self.new.remove(&key));
         if self.new.len() >= ENTRIES_MAX / 2 {
-            self.old = std::mem::take(&mut self.new);
+            self.start_generation();
         }
         self.new.entry(key).or_insert_with(|| value.unwrap_or_else(make))
     }

@@ -22,6 +22,8 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(10);
 /// Nobody takes the keys of deleted objects off a standby's queues. So it starts again after as many deletions as it has
 /// listed objects, and these more. They are random, so that several standbys are not empty at once.
 const SPARE_DELETIONS: std::ops::Range<i64> = 20_000..100_000;
+/// Where deletions are few, it starts again this many minutes after the first.
+const DELETED_KEY_MINUTES: std::ops::Range<u64> = 12 * 60..24 * 60;
 
 type Work<'a> = &'a (dyn Fn(Leadership) -> BoxFuture<'a, ()> + Sync);
 
@@ -33,6 +35,7 @@ pub(crate) struct Standby {
     behind: TaskTracker,
     pub leadership: SetOnce<Leadership>,
     deletions_left: AtomicI64,
+    first_deletion: SetOnce<()>,
     worn_out: CancellationToken,
 }
 
@@ -47,6 +50,7 @@ impl Standby {
     }
 
     pub fn count_deleted(&self) {
+        self.first_deletion.set(()).ok();
         if self.deletions_left.fetch_sub(1, Relaxed) == 0 {
             self.worn_out.cancel();
         }
@@ -54,8 +58,15 @@ impl Standby {
 
     /// Returns when this run of the work must end.
     async fn follow(&self, won: &SetOnce<Leadership>) {
-        let Some(leadership) = self.worn_out.run_until_cancelled(won.wait()).await else {
-            return;
+        let deleted_keys_are_old = async {
+            self.first_deletion.wait().await;
+            tokio::time::sleep(Duration::from_secs(60 * rand::random_range(DELETED_KEY_MINUTES))).await;
+        };
+        let leadership = tokio::select! {
+            biased;
+            () = self.worn_out.cancelled() => return,
+            leadership = won.wait() => leadership,
+            () = deleted_keys_are_old => return,
         };
         self.elected.cancel();
         self.behind.close();

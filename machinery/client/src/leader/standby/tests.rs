@@ -145,3 +145,18 @@ async fn many_deletions_restart_a_standby_but_no_leader() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_deletion_restarts_a_standby_within_a_day() {
+    let hour = Duration::from_secs(3600);
+    for has_deletion in [false, true] {
+        let (_candidate, run, watch) = Candidate::listed().await;
+        if has_deletion {
+            watch.send("DELETED", map("gone", "6"));
+        }
+        sleep(11 * hour).await;
+        assert!(!run.leadership.lost().is_cancelled());
+        sleep(13 * hour).await;
+        assert_eq!(run.leadership.lost().is_cancelled(), has_deletion);
+    }
+}
