@@ -74,6 +74,11 @@ pub struct InspectedLog {
 impl InspectedLog {
     /// Reads every frame, so it is not for an async thread.
     pub fn read(options: &Options) -> Result<InspectedLog, Error> {
+        InspectedLog::read_after_locking(options, &mut || {})
+    }
+
+    /// Does what [`InspectedLog::read`] does, and calls `on_locked` as soon as other processes are kept out.
+    pub fn read_after_locking(options: &Options, on_locked: &mut dyn FnMut()) -> Result<InspectedLog, Error> {
         let mut wal = keelson_wal::Options::new(&options.dir);
         wal.end_mark.clone_from(&options.end_mark);
         wal.cluster_id = options.cluster_id;
@@ -83,7 +88,8 @@ impl InspectedLog {
             wal.disk = disk.clone();
         }
         Ok(InspectedLog {
-            inspection: Inspection::read(wal).map_err(|error| Error::Fatal(error.to_string()))?,
+            inspection: Inspection::read_after_locking(wal, on_locked)
+                .map_err(|error| Error::Fatal(error.to_string()))?,
             installing: Marker::of(&options.dir).get()?,
             directory: options.dir.clone(),
             local_snapshots: options.local_snapshots.clone(),

@@ -5,7 +5,7 @@
 
 use crate::identity::Identity;
 use crate::{Ended, Error, Options};
-use keelson_mvcc::{CACHE_BYTES_DEFAULT, InspectedStore, Store};
+use keelson_mvcc::{CACHE_BYTES_DEFAULT, InspectedStore, StorageError, Store};
 use keelson_raft::{InspectedLog, LogReport};
 use std::path::Path;
 use std::sync::Arc;
@@ -29,6 +29,27 @@ pub struct Inspected {
     pub report: LogReport,
 }
 
+/// Reads the log and the state at the same time, because the first waits for the disk and the second for the processor.
+fn read_log_and_state(
+    raft: &keelson_raft::Options,
+    state: &keelson_mvcc::Options,
+) -> Result<(InspectedLog, Result<InspectedStore, StorageError>), keelson_raft::Error> {
+    let read_state = || InspectedStore::read(state);
+    std::thread::scope(|scope| {
+        let mut reading_state = None;
+        // The log's lock keeps other processes away from the state too.
+        let log = InspectedLog::read_after_locking(raft, &mut || {
+            let thread = std::thread::Builder::new().name("read-state".into());
+            reading_state = thread.spawn_scoped(scope, read_state).ok();
+        })?;
+        let store = match reading_state {
+            Some(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            None => read_state(),
+        };
+        Ok((log, store))
+    })
+}
+
 /// Inspects the log and the state, and fails if the member must not start. It blocks.
 pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspected, Error> {
     let log_failed = |error| match error {
@@ -43,8 +64,7 @@ pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspec
             options.cache_bytes
         },
     };
-    // The log comes first, because its lock keeps other processes away from the state too.
-    let mut log = InspectedLog::read(raft).map_err(log_failed)?;
+    let (mut log, store) = read_log_and_state(raft, &state).map_err(log_failed)?;
     let store_failed = |error: &str| {
         Error::Start(format!(
             "open the store in {}: {error}. If its files are damaged, put them back, or restore this member from a \
@@ -52,7 +72,7 @@ pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspec
             state.path.display()
         ))
     };
-    let mut store = InspectedStore::read(&state).map_err(|error| store_failed(&error.0))?;
+    let mut store = store.map_err(|error| store_failed(&error.0))?;
     if !options.force_new_cluster && store.was_removed(raft.node_id) {
         return Err(Error::Removed(format!(
             "{}: {:x} cannot come back. Empty {} and add it again as a new member",

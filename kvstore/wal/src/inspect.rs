@@ -28,10 +28,16 @@ pub struct LostEnd {
 impl Inspection {
     /// Reads every frame. It fails if the log is in use or is another member's, or if a vote may have been lost.
     pub fn read(options: Options) -> Result<Inspection, Error> {
+        Inspection::read_after_locking(options, || {})
+    }
+
+    /// Does what [`Inspection::read`] does, and calls `on_locked` as soon as other processes are kept out.
+    pub fn read_after_locking(options: Options, on_locked: impl FnOnce()) -> Result<Inspection, Error> {
         if !(4096..=SEGMENT_BYTES_MAX).contains(&options.segment_bytes) {
             return Err(Error::Misuse(format!("segments of {} bytes", options.segment_bytes)));
         }
         let lock = DirLock::take_existing(&options.dir)?;
+        on_locked();
         let listing = segment::list(&options.dir)?;
         let mark = EndMark::read(&options)?;
         let replay = Replay::read(&options, &listing.segments, mark.as_ref(), 0)?;

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 mod common;
 use common::{append, copy_dir, entry, folder, options, read_all, wait};
-use keelson_wal::{Disk, EntryId, Error, OsDisk, Wal};
+use keelson_wal::{Disk, EntryId, Error, Inspection, OsDisk, Wal};
 use std::{
     fs::{File, OpenOptions},
     io,
@@ -190,6 +190,22 @@ fn a_failed_sync_is_final() {
     );
     assert!(matches!(append(&wal, vec![entry(1, 2, 8)]), Err(Error::Poisoned(_))));
     assert_eq!(disk.seen.load(Ordering::SeqCst), 2, "never tried again");
+}
+
+#[test]
+fn an_inspection_reports_the_lock_only_while_it_holds_it() {
+    let root = folder();
+    let wal = Wal::open(options(root.path())).unwrap();
+    let refused = Inspection::read_after_locking(options(root.path()), || panic!("another process has the lock"));
+    assert!(matches!(refused, Err(Error::Locked { .. })));
+    drop(wal);
+
+    let mut second_open = None;
+    Inspection::read_after_locking(options(root.path()), || {
+        second_open = Some(Wal::open(options(root.path())))
+    })
+    .unwrap();
+    assert!(matches!(second_open, Some(Err(Error::Locked { .. }))));
 }
 
 #[test]
