@@ -6,6 +6,7 @@
 
 use crate::core::Core;
 use crate::identity::{self, Identity};
+use crate::scrub_pace::{LoadReading, ScrubPace};
 use crate::status;
 use crate::threads::aside_if;
 use keelson_metrics::{Counter, Gauge};
@@ -23,11 +24,6 @@ const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(1);
 const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// The wait after a scrub that failed without finding damage, for example for lack of file descriptors.
 const SCRUB_RETRY: Duration = Duration::from_secs(300);
-/// The scrub rests after each step, which limits it to about 30 MiB a second.
-const STEP_BYTES: usize = 128 << 10;
-const STEP_REST: Duration = Duration::from_millis(4);
-/// A row or frame counts as this many bytes more than it has, since small ones cost processor time too.
-const ITEM_OVERHEAD_BYTES: usize = 64;
 
 /// What the scrubs have done since the start.
 #[derive(Default)]
@@ -110,15 +106,13 @@ pub async fn scrub_regularly(core: Arc<Core>, identity: Identity, data_dir: Path
 
 /// Reads all files once. Damage is a result, and not an error.
 fn scrub(core: &Core, identity: &Identity, data_dir: &Path, stop: &CancellationToken) -> Result<(), String> {
-    let mut step_bytes = 0;
+    let mut scrub_pace = ScrubPace::new(LoadReading::now());
     let mut pace = |bytes: usize| {
-        step_bytes += bytes + ITEM_OVERHEAD_BYTES;
-        while step_bytes >= STEP_BYTES {
-            step_bytes -= STEP_BYTES;
+        for _ in 0..scrub_pace.count(bytes) {
             if stop.is_cancelled() {
                 return ControlFlow::Break(());
             }
-            std::thread::sleep(STEP_REST);
+            std::thread::sleep(scrub_pace.rest(LoadReading::now()));
         }
         ControlFlow::Continue(())
     };

@@ -53,6 +53,7 @@ mod range;
 #[allow(dead_code, reason = "the test programs use the rest")]
 #[path = "../tests/common/requests.rs"]
 mod requests;
+mod scrub_pace;
 mod server;
 mod slow;
 mod stall;
