@@ -238,4 +238,29 @@ mod tests {
         };
         db.scrub_in_slices(Source::Disk, TEN_ROWS_BYTES, &mut pace).unwrap();
     }
+
+    #[test]
+    fn flushes_and_compactions_beside_the_slices_are_no_damage() {
+        let directory = tempfile::tempdir().unwrap();
+        let (db, _) = store_with_one_table(directory.path());
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| {
+                for index in 1..=60 {
+                    let applied = crate::AppliedState {
+                        index,
+                        ..Default::default()
+                    };
+                    let mut batch = db.batch().unwrap();
+                    batch.put(Cf::Meta, meta::APPLIED, &meta::encode_applied(&applied));
+                    db.write(batch).unwrap();
+                    write_table(&db, 0..ROWS);
+                }
+            });
+            while !writer.is_finished() {
+                db.scrub_in_slices(Source::Disk, TEN_ROWS_BYTES, &mut |_| ControlFlow::Continue(()))
+                    .unwrap();
+            }
+        });
+        assert_eq!(db.damage.get(), None);
+    }
 }
