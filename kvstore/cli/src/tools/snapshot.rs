@@ -11,6 +11,14 @@ use keelson_print::eprintln;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+const USAGE: &str = "\
+Usage:
+  snapshot save FILE [--endpoints HOST:PORT]
+  snapshot status FILE
+  snapshot restore FILE --data-dir DIRECTORY
+
+The flags are those of etcdctl and etcdutl. A restore needs a new or empty directory. Also give it the --name,
+--initial-cluster and --initial-advertise-peer-urls with which the member will run.";
 const RESTORE: &[Flag] = &[
     value("data-dir"),
     value("wal-dir"),
@@ -31,6 +39,7 @@ const TOKEN_DEFAULT: &str = "etcd-cluster";
 
 pub fn run(args: &[String]) -> Outcome {
     match args.split_first() {
+        _ if args.iter().any(|argument| argument == "--help" || argument == "-h") => Ok(USAGE.to_owned()),
         Some((verb, rest)) if verb == "save" => save::run(rest),
         Some((verb, rest)) if verb == "status" => status(rest),
         Some((verb, rest)) if verb == "restore" => restored(rest),

@@ -258,3 +258,11 @@ fn damage_is_found_and_told() {
     let (why, _) = refusal(&ours(&["verify", "--data-dir", text(&data)]));
     assert!(why.contains("identity.json is missing"), "{why}");
 }
+
+#[test]
+fn every_snapshot_command_has_help() {
+    for command in ["save", "status", "restore"] {
+        let help = out(&ours(&["snapshot", command, "--help"]));
+        assert!(help.contains(&format!("snapshot {command} FILE")), "{help}");
+    }
+}
