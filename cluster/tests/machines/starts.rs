@@ -226,8 +226,14 @@ fn damaged_table() {
          kubectl get configmap later; rm -r {DATA}/store/state.damaged-1"
     ));
 
-    // Without the list, no snapshot is known to be of this datastore, and only a restore helps.
-    master.sh(&format!("{damage}; rm {DATA}/store/snapshots.json"));
+    // Without the list, no snapshot is known to be of this datastore. The log of a young one has every write.
+    master.sh(&format!("{damage}; rm {DATA}/store/snapshots.json; keelson up"));
+    master.sh_eventually("keelson status | grep state.damaged-1; kubectl get configmap later");
+
+    // After a restore, the log begins later, and only another restore helps.
+    master.sh(&format!(
+        "{STOP_PROCESS}; keelson up --restore $(ls {DATA}/snapshots/*.db | head -n 1); {damage}"
+    ));
     let refusal = master.try_sh("keelson up && keelson status").err;
     assert!(refusal.contains("Corruption") && refusal.contains(".sst"), "{refusal}");
     master.refuses("keelson status", "Corruption");

@@ -87,7 +87,7 @@ impl<M: StateMachine> Node<M> {
 
     /// Returns the number of repairs that were completed since the start.
     pub fn completed_repairs(&self) -> u64 {
-        self.inner.repairs.completed.load(Ordering::Relaxed)
+        self.inner.repairs.completed.load(Ordering::Relaxed) + u64::from(self.inner.recovery.has_recovered())
     }
 
     pub fn machine(&self) -> &Arc<M> {

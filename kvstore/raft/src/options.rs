@@ -102,6 +102,10 @@ pub struct Options {
     pub disk: Option<Arc<dyn Disk>>,
     /// A thread of its own applies all entries, and not only those that take long.
     pub applies_apart: bool,
+    /// Whether an earlier start has created the log and its end mark, so that their absence is a loss.
+    pub has_run: bool,
+    /// Whether this start has found the state missing or has set it aside, so that the state is empty.
+    pub has_lost_state: bool,
     /// The snapshots on this machine from which damage can be repaired.
     pub local_snapshots: Option<Arc<dyn LocalSnapshots>>,
     /// This is called if the start waits for a repair. The caller must then serve the handler until the start returns,
@@ -127,6 +131,8 @@ impl Options {
             was_removed: None,
             disk: None,
             applies_apart: false,
+            has_run: false,
+            has_lost_state: false,
             local_snapshots: None,
             on_repair_at_start: None,
             catchup_bytes: 128 << 20,

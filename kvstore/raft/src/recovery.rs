@@ -63,6 +63,11 @@ impl Recovery {
         *self.eligible.lock() != Eligible::Everybody
     }
 
+    /// Returns whether the log had lost its end at the start, and is whole again.
+    pub(crate) fn has_recovered(&self) -> bool {
+        self.lost_end.is_some() && !self.is_recovering()
+    }
+
     /// Returns whether Raft may decide on this request.
     pub(crate) fn may_vote_on(&self, request: &VoteRequest<Types>) -> bool {
         match *self.eligible.lock() {
@@ -104,6 +109,7 @@ impl Recovery {
         let mut last_of_all_voters = None;
         loop {
             let responses = self.query_members(raft, lost_end).await;
+            let own_last = self.wal.state().last.unwrap_or_default();
             for (id, response) in &responses {
                 let vote = &response.vote;
                 if *vote == Vote::new_committed(vote.leader_id.term, *id)
@@ -122,10 +128,17 @@ impl Recovery {
                     .values()
                     .map(last_entry)
                     .fold(lost_end.last_written, EntryId::max);
+                let is_in_no_log = responses.values().map(last_entry).all(|end| end < last) && own_last < last;
+                if is_in_no_log && last_of_all_voters != Some(last) {
+                    tracing::error!(
+                        index = last.index,
+                        "no voter has the lost end of this member's log. If the group stays without a leader, put the \
+                         files back, or start each recovering member once with --accept-log-loss"
+                    );
+                }
                 last_of_all_voters = Some(last);
                 *self.eligible.lock() = Eligible::WithLogUpTo(last);
             }
-            let own_last = self.wal.state().last.unwrap_or_default();
             if last_of_leader
                 .into_iter()
                 .chain(last_of_all_voters)

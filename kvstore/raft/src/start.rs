@@ -25,6 +25,9 @@ use tokio::sync::oneshot;
 const MESSAGE_ENTRIES_MAX: u64 = 4096;
 /// Payload bytes read at once while the log is searched for its last membership.
 const SEARCH_BYTES: usize = 4 << 20;
+/// What an operator can do for a member that has no log which fits its state.
+pub(crate) const REMEDY_WITHOUT_LOG: &str = "Put the files back. Otherwise, remove this member from its group and add it \
+    again with an empty data directory, or restore it from a snapshot if it is alone";
 
 /// Reads the whole log, off the runtime.
 pub(crate) async fn inspect_log(options: Options, applied: AppliedState) -> Result<InspectedLog, Error> {
@@ -62,9 +65,9 @@ pub(crate) fn check_against_machine(
     let holds_something = applied.index > 0;
     let last = log.last.map(|l| l.index);
     if holds_something && last.is_none_or(|l| l < applied.index) {
+        let end = last.map_or_else(|| "is empty".to_owned(), |last| format!("ends at {last}"));
         return Err(Error::Fatal(format!(
-            "the state has applied up to {} and the log ends at {last:?}: the log was lost or is another member's. \
-             Restore this member from a snapshot",
+            "the state has applied up to {} and the log {end}: the log was lost or is another member's. {REMEDY_WITHOUT_LOG}",
             applied.index
         )));
     }

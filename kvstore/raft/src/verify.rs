@@ -1,5 +1,6 @@
 //! Inspects the log of a member that is not running, and compares it with the state. Nothing here changes a file.
-use crate::{Error, LocalSnapshots, Options, marker::Marker, member_file, start::check_against_machine};
+use crate::start::{REMEDY_WITHOUT_LOG, check_against_machine};
+use crate::{Error, LocalSnapshots, Options, marker::Marker, member_file};
 use keelson_mvcc::AppliedState;
 use keelson_wal::{EntryId, Inspection};
 use std::fmt;
@@ -69,6 +70,7 @@ pub struct InspectedLog {
     local_snapshots: Option<Arc<dyn LocalSnapshots>>,
     directory: PathBuf,
     node_id: u64,
+    has_run: bool,
 }
 
 impl InspectedLog {
@@ -94,6 +96,7 @@ impl InspectedLog {
             directory: options.dir.clone(),
             local_snapshots: options.local_snapshots.clone(),
             node_id: options.node_id,
+            has_run: options.has_run,
         })
     }
 
@@ -127,6 +130,16 @@ impl InspectedLog {
         }
         let members = member_file::read(&self.directory);
         (members.len() > 1).then(|| members.into_keys().collect())
+    }
+
+    /// Returns whether the end mark has existed, and is now missing or damaged.
+    pub(crate) fn has_lost_end_mark(&self) -> bool {
+        self.has_run && self.inspection.lacks_end_mark()
+    }
+
+    /// Returns whether the group is known to have other voters.
+    pub fn has_other_voters(&self) -> bool {
+        self.inspection.voters().iter().any(|id| *id != self.node_id)
     }
 
     /// Describes the first damage before the end of the log.
@@ -168,7 +181,7 @@ impl InspectedLog {
                 self.directory.display()
             )));
         }
-        let has_group = !leaves_group && self.inspection.voters().iter().any(|id| *id != self.node_id);
+        let has_group = !leaves_group && self.has_other_voters();
         let required_index = self.required_state_index();
         let lacks_state = applied.index < required_index;
         let has_snapshot = || {
@@ -183,6 +196,13 @@ impl InspectedLog {
             return Err(Error::Fatal(format!(
                 "{lost}. They may hold acknowledged writes. Put the files back, or restore this member from a snapshot, \
                  or start it once with --accept-log-loss to continue without them"
+            )));
+        }
+        // Nothing else tells such a directory from that of a new member, which would vote with an empty log.
+        if self.has_lost_end_mark() && self.inspection.state().last.is_none() {
+            return Err(Error::Fatal(format!(
+                "this member has run before, and both its log in {} and the file log-end are lost. {REMEDY_WITHOUT_LOG}",
+                self.directory.display()
             )));
         }
         let state = self.inspection.state();

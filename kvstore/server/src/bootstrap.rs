@@ -69,6 +69,7 @@ pub async fn identity(options: &Options) -> Result<(Identity, bool), Error> {
             member_id: rand::random::<u64>() | 1,
             cluster_id: rand::random::<u64>() | 1,
             beginning: Beginning::Alone,
+            has_run: false,
         },
         Bootstrap::New { members, token } => new(options, members, token).await?,
         Bootstrap::Existing { members, token: _ } => existing(options, members).await?,
@@ -182,6 +183,7 @@ async fn new(options: &Options, listed: &Listed, token: &str) -> Result<Identity
         member_id,
         cluster_id: ids::cluster_id(founders.keys().copied()),
         beginning: Beginning::Form(founders),
+        has_run: false,
     })
 }
 
@@ -282,6 +284,7 @@ async fn existing(options: &Options, listed: &Listed) -> Result<Identity, Error>
         member_id,
         cluster_id: cluster.id,
         beginning: Beginning::Join,
+        has_run: false,
     })
 }
 

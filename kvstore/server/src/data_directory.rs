@@ -18,6 +18,7 @@ pub fn log_options(identity: &Identity, data_dir: &Path, wal_dir: Option<&Path>)
     let directory = wal_dir.map_or_else(|| data_dir.join("log"), Path::to_owned);
     let mut options = keelson_raft::Options::new(identity.member_id, identity.cluster_id, directory);
     options.end_mark = Some(data_dir.join(END_MARK_FILE));
+    options.has_run = identity.has_run;
     options.local_snapshots = Some(crate::archive::SnapshotList::of(data_dir));
     options
 }
@@ -67,9 +68,11 @@ pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspec
     let (mut log, store) = read_log_and_state(raft, &state).map_err(log_failed)?;
     let store_failed = |error: &str| {
         Error::Start(format!(
-            "open the store in {}: {error}. If its files are damaged, put them back, or restore this member from a \
-             snapshot, or remove it from its cluster and add it again",
-            state.path.display()
+            "open the store in {}: {}. If its files are damaged, put them back, or copy a recent snapshot of this member \
+             into its directory of snapshots, which keeps the later writes. Otherwise restore this member from a snapshot, \
+             or remove it from its cluster and add it again",
+            state.path.display(),
+            error.trim_end_matches('.')
         ))
     };
     let mut store = store.map_err(|error| store_failed(&error.0))?;
@@ -101,7 +104,7 @@ pub fn inspect(options: &Options, raft: &keelson_raft::Options) -> Result<Inspec
 }
 
 /// Opens the state if the member may start. A state that does not open is set aside, and Raft refills it. It blocks.
-pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(InspectedLog, Arc<Store>), Error> {
+pub fn open(options: &Options, raft: &mut keelson_raft::Options) -> Result<(InspectedLog, Arc<Store>), Error> {
     let Inspected { log, store, .. } = inspect(options, raft)?;
     if let Some(damage) = store.damage() {
         tracing::error!(
@@ -110,6 +113,8 @@ pub fn open(options: &Options, raft: &keelson_raft::Options) -> Result<(Inspecte
         );
     }
     let path = options.data_dir.join("state");
+    let is_state_missing = raft.has_run && store.applied_state().index == 0 && !path.join("CURRENT").exists();
+    raft.has_lost_state = is_state_missing || store.damage().is_some();
     keelson_raft::make_dir(&path).map_err(|error| Error::Start(format!("create {}: {error}", path.display())))?;
     let store = store
         .open()

@@ -64,6 +64,7 @@ impl DirectLog {
                 member_id: 1,
                 cluster_id: 2,
                 beginning: Beginning::Alone,
+                has_run: false,
             },
             log: Arc::new(DirectLog::new(store.clone())),
             store,

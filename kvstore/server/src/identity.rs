@@ -37,6 +37,9 @@ pub struct Identity {
     pub cluster_id: u64,
     #[serde(default)]
     pub beginning: Beginning,
+    /// Whether a start has created the log and its end mark. From then on, their absence is a loss.
+    #[serde(default)]
+    pub has_run: bool,
 }
 
 fn context(what: &str, path: &Path, e: impl std::fmt::Display) -> Error {
@@ -61,6 +64,7 @@ impl Identity {
                     member_id,
                     cluster_id,
                     beginning: Beginning::Join,
+                    has_run: true,
                 }))
             }
             _ => stored,
@@ -96,6 +100,18 @@ impl Identity {
         let path = data_dir.join(FILE);
         let written = || atomic::write(&path, &serde_json::to_vec(self)?, atomic::PUBLIC);
         written().map_err(|e| context("write", &path, e))
+    }
+
+    /// Records that the log exists. A failure must not stop a member whose disk is full, and the next start tries again.
+    pub fn record_run(&mut self, data_dir: &Path) {
+        if self.has_run {
+            return;
+        }
+        self.has_run = true;
+        if let Err(error) = self.rewrite(data_dir) {
+            tracing::warn!(%error, "record that this member has run");
+            self.has_run = false;
+        }
     }
 
     /// What the log is told. `this` is what a group of this member alone says of it.

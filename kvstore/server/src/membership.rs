@@ -166,6 +166,7 @@ pub fn prepare_join(data_dir: &Path, cluster_id: u64) -> Result<u64, Error> {
         member_id: rand::random::<u64>() | 1,
         cluster_id,
         beginning: Beginning::Join,
+        has_run: false,
     };
     identity.store(data_dir)?;
     Ok(identity.member_id)

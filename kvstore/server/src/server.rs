@@ -113,7 +113,7 @@ impl Server {
 
     async fn open(options: Options, threads: Threads) -> Result<Server, Error> {
         make_private_dir(&options.data_dir)?;
-        let (identity, is_new) = bootstrap::identity(&options).await?;
+        let (mut identity, is_new) = bootstrap::identity(&options).await?;
         // Taken first, so that a port in use is told before anything is opened.
         let listeners = Bound::open_all(&options.clients).await?;
         let mut peer_ports = peer::open(&options.peers).await?;
@@ -129,7 +129,7 @@ impl Server {
         let mut raft = raft_options(&options, &identity);
         raft.disk = Some(metrics.log_disk(options.unsafe_no_fsync));
         raft.applies_apart = threads.is_split();
-        let opening = runtime::spawn_blocking(move || (data_directory::open(&options, &raft), options, raft));
+        let opening = runtime::spawn_blocking(move || (data_directory::open(&options, &mut raft), options, raft));
         let (opened, options, mut raft) = opening.await.map_err(|e| start_error("open the data directory", e))?;
         let (log, store) = opened?;
         let weak_store = Arc::downgrade(&store);
@@ -185,6 +185,7 @@ impl Server {
         let node = started
             .map_err(|e| start_error("start the log", e))?
             .map_err(|e| start_error("start the log", e))?;
+        identity.record_run(&options.data_dir);
         let handler = node.peer_handler();
         let node = Arc::new(node);
         let weak_node = Arc::downgrade(&node);

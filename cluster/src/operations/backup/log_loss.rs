@@ -49,7 +49,8 @@ pub fn accept_log_loss(layout: &Layout) -> Result<()> {
         membership::peers::next_cluster_id(cluster_id),
         REVISION_BUMP_MIN,
     );
-    api::block_on(async { recovery.await.context(|| "rebuild the datastore") })?;
+    api::block_on(async { recovery.await.context(|| "rebuild the datastore") })
+        .map_err(|error| store::damaged(layout, format!("{lost}; without them: {error}")))?;
     let aside = store::before_recovery(&directory, cluster_id);
     store::replace(&directory, &new, &aside)?;
     println!("  {lost}");

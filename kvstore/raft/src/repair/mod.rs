@@ -39,6 +39,9 @@ pub trait LocalSnapshots: Send + Sync {
 
     /// Verifies a snapshot, and loads it into a temporary store. Only one may be open at a time.
     fn open(&self, path: &Path) -> Result<Arc<Store>, StorageError>;
+
+    /// Creates an empty temporary store, which counts as an open snapshot.
+    fn open_empty(&self) -> Result<Arc<Store>, StorageError>;
 }
 
 /// The repairs of one member. It exists before Raft starts.

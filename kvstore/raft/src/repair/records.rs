@@ -155,12 +155,13 @@ impl Repairs {
         Ok((rebuild, last_response))
     }
 
-    /// Takes the needed records from the newest intact local snapshot, and from the log after it.
+    /// Takes the needed records from the newest intact local snapshot, and from the log after it. Without a snapshot, a
+    /// log that still has its first entry is enough; `None` in `tried` stands for that.
     fn take_from_snapshots(
         &self,
         store: &Store,
         rebuild: &mut Rebuild,
-        tried: &mut BTreeSet<PathBuf>,
+        tried: &mut BTreeSet<Option<PathBuf>>,
     ) -> Result<(), StorageError> {
         let Some(snapshots) = self
             .options
@@ -170,13 +171,17 @@ impl Repairs {
         else {
             return Ok(());
         };
-        let paths = snapshots.list(0);
+        let mut paths: Vec<_> = snapshots.list(0).into_iter().map(Some).collect();
+        if self.wal.state().first == Some(1) {
+            paths.push(None);
+        }
         for path in paths.iter().filter(|path| !tried.contains(*path)) {
             store.check_room_for_copy()?;
-            let Ok(copy) = snapshots
-                .open(path)
-                .inspect_err(|error| tracing::warn!(%error, "open a local snapshot"))
-            else {
+            let opened = match path {
+                Some(path) => snapshots.open(path),
+                None => snapshots.open_empty(),
+            };
+            let Ok(copy) = opened.inspect_err(|error| tracing::warn!(%error, "open a local snapshot")) else {
                 continue;
             };
             self.replay_log_into(&copy, store.applied_state().index)?;

@@ -62,6 +62,8 @@ impl Repairs {
             voters: log.inspection.voters().to_vec(),
             installing: log.installing,
         };
+        let replaces_end_mark = log.has_lost_end_mark() && findings.lost_end.is_none();
+        let replays_whole_log = options.has_lost_state && findings.required_state_index == 0;
         let repairs = Repairs {
             wal: open_log(log).await?,
             context,
@@ -72,6 +74,12 @@ impl Repairs {
             obstacle: None.into(),
             exports: Default::default(),
         };
+        if replaces_end_mark {
+            repairs.report_completed("the file log-end, without which a lost end of the log cannot be noticed");
+        }
+        if replays_whole_log {
+            repairs.report_completed("the state, from the log");
+        }
         Ok((Arc::new(repairs), findings))
     }
 

@@ -111,6 +111,7 @@ impl Fill<'_> {
             member_id: self.member_id,
             cluster_id: self.cluster_id,
             beginning: Beginning::Form(self.founders),
+            has_run: false,
         };
         identity.store(self.data_dir).map_err(|e| refused(e.to_string()))?;
         Ok(restored)

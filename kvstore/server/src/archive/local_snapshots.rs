@@ -132,11 +132,22 @@ impl SnapshotList {
             membership_checksum: crc32fast::hash(&applied.membership),
         };
         list.snapshots.insert(0, sent);
-        atomic::write(
-            &self.data_dir.join(SNAPSHOT_LIST_FILE),
-            &serde_json::to_vec(&list)?,
-            atomic::PUBLIC,
-        )
+        self.write(&list)
+    }
+
+    fn write(&self, list: &List) -> io::Result<()> {
+        let path = self.data_dir.join(SNAPSHOT_LIST_FILE);
+        atomic::write(&path, &serde_json::to_vec(list)?, atomic::PUBLIC)
+    }
+
+    /// Forgets the snapshots that hold entries after `index`, because the member will log other entries there.
+    pub fn forget_after(&self, index: u64) -> io::Result<()> {
+        let mut list = self.read();
+        list.snapshots.retain(|sent| sent.index <= index);
+        if list.snapshots.is_empty() {
+            return self.forget();
+        }
+        self.write(&list)
     }
 
     /// Forgets all snapshots, because the member continues with another history.
@@ -144,6 +155,17 @@ impl SnapshotList {
         match fs::remove_file(self.data_dir.join(SNAPSHOT_LIST_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| fs::File::open(&self.data_dir)?.sync_all()),
+        }
+    }
+
+    /// Returns the options of the temporary store, which does not exist yet.
+    fn clear_scratch_store(&self) -> keelson_mvcc::Options {
+        let path = self.data_dir.join(SCRATCH_DIRECTORY);
+        // An earlier attempt may have left it. Otherwise the next step says what is wrong.
+        drop(fs::remove_dir_all(&path));
+        keelson_mvcc::Options {
+            path,
+            cache_bytes: CACHE_BYTES_DEFAULT,
         }
     }
 
@@ -156,12 +178,7 @@ impl SnapshotList {
             .into_iter()
             .find(|(file, sent)| file == path && sent.index == contents.consistent_index)
             .ok_or_else(|| ArchiveError::Refused("it is not a snapshot of this member".to_owned()))?;
-        let options = keelson_mvcc::Options {
-            path: self.data_dir.join(SCRATCH_DIRECTORY),
-            cache_bytes: CACHE_BYTES_DEFAULT,
-        };
-        // An earlier attempt may have left it. Otherwise the next step says what is wrong.
-        drop(fs::remove_dir_all(&options.path));
+        let options = self.clear_scratch_store();
         let mut load = Load::create(&options)?;
         load_versions(&reader, &mut load, &|| true)?;
         let applied = AppliedState {
@@ -204,5 +221,11 @@ impl LocalSnapshots for SnapshotList {
     fn open(&self, path: &Path) -> Result<Arc<Store>, StorageError> {
         self.load(path)
             .map_err(|error| StorageError(format!("{}: {error}", path.display())))
+    }
+
+    fn open_empty(&self) -> Result<Arc<Store>, StorageError> {
+        let store = Store::open(&self.clear_scratch_store())?;
+        store.delete_when_closed();
+        Ok(store)
     }
 }

@@ -37,13 +37,20 @@ fn state_of(data_dir: &Path) -> Result<keelson_mvcc::Options, ArchiveError> {
     })
 }
 
+/// Converts an error of the log. The word "fatal" is for a running member.
+fn log_refused(error: keelson_raft::Error) -> ArchiveError {
+    match error {
+        keelson_raft::Error::Fatal(reason) => ArchiveError::Refused(reason),
+        other => ArchiveError::Refused(other.to_string()),
+    }
+}
+
 fn open(data_dir: &Path) -> Result<Arc<Store>, ArchiveError> {
     let state = state_of(data_dir)?;
     // Only the log shows that a manifest was cut. It is not at hand if the member uses `--wal-dir`.
     if data_dir.join("log").exists() {
         let (log, applied) = inspect(data_dir, None)?;
-        log.check_state(&applied)
-            .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+        log.check_state(&applied).map_err(log_refused)?;
     }
     let store = InspectedStore::read(&state)?;
     if let Some(damage) = store.damage() {
@@ -84,8 +91,7 @@ pub fn check(data_dir: &Path) -> Result<LogReport, ArchiveError> {
 /// Returns what [`accept_log_loss`] would give up, and fails if that would fail. It changes nothing.
 pub fn lost_entries(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Option<LostEntries>, ArchiveError> {
     let (log, applied) = inspect(data_dir, wal_dir)?;
-    log.check_state(&applied)
-        .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    log.check_state(&applied).map_err(log_refused)?;
     Ok(log.lost_entries(&applied))
 }
 
@@ -101,12 +107,16 @@ pub async fn accept_log_loss(data_dir: &Path, wal_dir: Option<&Path>) -> Result<
     let (log, applied) = inspected.map_err(|error| ArchiveError::Refused(error.to_string()))??;
     let lost = log.lost_entries(&applied);
     if let Some(lost) = &lost {
+        // In a group, a leader may yet replace the entries that this member has not applied.
+        let last_certain = if log.has_other_voters() {
+            applied.index
+        } else {
+            lost.last_kept
+        };
         snapshots
-            .forget()
-            .map_err(|error| ArchiveError::Io("remove the list of snapshots".to_owned(), error))?;
-        keelson_raft::accept_loss(log, applied)
-            .await
-            .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+            .forget_after(last_certain)
+            .map_err(|error| ArchiveError::Io("update the list of snapshots".to_owned(), error))?;
+        keelson_raft::accept_loss(log, applied).await.map_err(log_refused)?;
         tracing::warn!("{lost}; the member continues without them");
     }
     Ok(lost)
@@ -115,15 +125,14 @@ pub async fn accept_log_loss(data_dir: &Path, wal_dir: Option<&Path>) -> Result<
 /// Reads the log, and how far the state has applied it.
 fn inspect(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(InspectedLog, AppliedState), ArchiveError> {
     let options = log_options(&identity_of(data_dir)?, data_dir, wal_dir);
-    let mut log = InspectedLog::read(&options).map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    let mut log = InspectedLog::read(&options).map_err(log_refused)?;
     let state = keelson_mvcc::Options {
         path: data_dir.join("state"),
         cache_bytes: CACHE_BYTES,
     };
     let applied = keelson_mvcc::applied_state(&state)
         .map_err(|error| ArchiveError::Refused(format!("open {}: {error}", state.path.display())))?;
-    log.compare_with_state(&applied)
-        .map_err(|error| ArchiveError::Refused(error.to_string()))?;
+    log.compare_with_state(&applied).map_err(log_refused)?;
     Ok((log, applied))
 }
 

@@ -14,6 +14,9 @@ use keelson_raft::runtime;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
+
+const REPAIR_POLL: Duration = Duration::from_millis(50);
 
 /// Fills the new folder `into` with everything that the stopped member of `survivor` has logged, committed or not.
 /// The revision is raised by `bump_revision` and counts as compacted. If the log has lost its end, that loss is accepted.
@@ -46,11 +49,33 @@ pub fn recover(
         super::accept_log_loss(&alone.data_dir, alone.wal_dir.as_deref()).await?;
         // It returns as the leader, with all of its log applied.
         let server = Server::start(alone).await.map_err(|e| refused(e.to_string()))?;
-        let store = server.core.store.clone();
-        let copied = runtime::spawn_blocking(move || copy(&store, &into, founder, cluster_id, bump_revision)).await;
+        let attempt = async || {
+            let store = server.core.store.clone();
+            let target = into.clone();
+            let founder = founder.clone();
+            let copying = runtime::spawn_blocking(move || {
+                // What is incomplete is of no use. If it cannot be removed, the next attempt says so.
+                copy(&store, &target, founder, cluster_id, bump_revision)
+                    .inspect_err(|_| drop(std::fs::remove_dir_all(&target)))
+            });
+            copying.await.map_err(|e| refused(format!("copy the data: {e}")))?
+        };
+        let mut copied = attempt().await;
+        if copied.is_err() && is_repaired(&server).await {
+            copied = attempt().await;
+        }
         server.shutdown().await;
-        copied.map_err(|e| refused(format!("copy the data: {e}")))?
+        copied
     })
+}
+
+/// Waits for the repair of any damage that is known, and returns whether one has been completed.
+async fn is_repaired(server: &Server) -> bool {
+    let core = &server.core;
+    while core.damage().is_some() && core.repair_obstacle().is_none() && core.failure.borrow().is_none() {
+        runtime::sleep(REPAIR_POLL).await;
+    }
+    core.damage().is_none() && core.completed_repairs() > 0
 }
 
 fn copy(

@@ -150,6 +150,7 @@ async fn a_member_that_is_expected_learns_its_ids_from_the_others() {
         member_id: 9,
         cluster_id: 0x1f,
         beginning: Beginning::Join,
+        has_run: false,
     };
     assert_eq!(found, expected);
 

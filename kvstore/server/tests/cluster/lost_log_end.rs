@@ -120,3 +120,17 @@ async fn a_member_without_its_end_mark_never_trusts_its_log() {
     cluster.restart_together(&[0, 1, 2]).await;
     assert_heals(cluster).await;
 }
+
+#[tokio::test]
+async fn a_member_that_has_kept_only_its_identity_does_not_start() {
+    let mut cluster = Cluster::start(3, as_is).await;
+    fill(&cluster).await;
+    cluster.members[0].stop().await;
+    let directory = data_directory(&cluster, 0);
+    for name in ["log", END_MARK_FILE, "state"] {
+        Harm::Delete.apply(&directory.join(name));
+    }
+    let refusal = crate::common::ours::refusal(crate::common::ours::options(&directory)).await;
+    assert!(refusal.contains("remove this member from its group"), "{refusal}");
+    cluster.stop().await;
+}

@@ -13,6 +13,12 @@ fn directory(cluster: &Cluster, position: usize) -> PathBuf {
     cluster.root.path().join(&cluster.members[position].place.name)
 }
 
+/// Makes a member purge the beginning of its log, so that only the other members have copies of its state.
+fn purge_early(options: &mut Options) {
+    options.snapshot_count = 25;
+    options.catchup_entries = 1;
+}
+
 /// Returns a stopped group, all of whose members hold all values.
 async fn filled(tune: fn(&mut Options)) -> Cluster {
     let mut cluster = Cluster::start(3, tune).await;
@@ -77,8 +83,9 @@ async fn three_members_with_damaged_logs_repair_each_other() {
 
 #[tokio::test]
 async fn three_members_with_damaged_tables_repair_each_other_while_writes_need_the_values() {
-    let mut cluster = filled(as_is).await;
+    let mut cluster = filled(purge_early).await;
     for position in ALL {
+        assert!(archive::check(&directory(&cluster, position)).unwrap().purged.is_some());
         files::spoil_value(&directory(&cluster, position), "sst", 10 + 30 * position as u64, 2);
     }
     cluster.restart_together(&ALL).await;
@@ -98,11 +105,7 @@ async fn three_members_with_damaged_tables_repair_each_other_while_writes_need_t
 
 #[tokio::test]
 async fn a_state_that_does_not_open_comes_from_the_only_other_member_that_runs() {
-    let mut cluster = filled(|options| {
-        options.snapshot_count = 25;
-        options.catchup_entries = 1;
-    })
-    .await;
+    let mut cluster = filled(purge_early).await;
     Harm::FlipMiddleByte.apply(&files::largest(&directory(&cluster, 0), "MANIFEST"));
     assert!(archive::check(&directory(&cluster, 0)).unwrap().needs_repair);
     // The two can elect a leader only if the damaged one has kept its log and its vote.

@@ -6,7 +6,7 @@ use crate::common::requests::{compaction, create, everything, get, put, txn, wat
 use crate::damaged_files::fill;
 use crate::plain;
 use futures::{StreamExt, TryStreamExt, future::join_all, stream};
-use keelson_kvstore::Server;
+use keelson_kvstore::{Server, archive};
 use keelson_proto::etcdserverpb as pb;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -103,6 +103,22 @@ pub async fn filled() -> TempDir {
     directory
 }
 
+/// Returns a directory like that of [`filled`], whose log is purged. So the table has the only copy of the values.
+pub async fn filled_without_copy() -> TempDir {
+    let directory = filled().await;
+    wait_until(async || {
+        let mut options = ours::options(directory.path());
+        options.snapshot_count = 1;
+        let server = Server::start(options).await.unwrap();
+        let grant = pb::LeaseGrantRequest { id: 0, ttl: 600 };
+        server.kv().lease_grant(grant).await.unwrap();
+        server.shutdown().await;
+        archive::check(directory.path()).unwrap().purged > Some(KEYS)
+    })
+    .await;
+    directory
+}
+
 pub async fn wait_until(condition: impl AsyncFn() -> bool) {
     let waiting = async {
         while !condition().await {
@@ -140,7 +156,7 @@ async fn assert_reports(server: &Server, is_damaged: bool, case: &str) {
 
 #[tokio::test]
 async fn every_operation_that_meets_damage_fails_and_reports_it() {
-    let original = filled().await;
+    let original = filled_without_copy().await;
     let cases = Operation::ALL.map(async |operation| {
         let case = format!("{operation:?}");
         let copy = files::copy(original.path());
@@ -163,9 +179,11 @@ async fn every_operation_that_meets_damage_fails_and_reports_it() {
 
 #[tokio::test]
 async fn what_the_scrub_finds_is_repaired_unless_values_are_lost() {
-    let original = filled().await;
+    let with_whole_log = filled().await;
+    let without_copy = filled_without_copy().await;
     let mut started = Vec::new();
     for file in [".sst", "MANIFEST", "CURRENT", ".wal", "identity.json"] {
+        let original = if file == ".sst" { &without_copy } else { &with_whole_log };
         for harm in [Harm::Delete, Harm::CutInHalf, Harm::ZeroSecondHalf] {
             let copy = files::copy(original.path());
             let server = Server::start(ours::options(copy.path())).await.unwrap();

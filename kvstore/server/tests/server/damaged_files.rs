@@ -83,3 +83,35 @@ async fn a_start_serves_everything_or_reports_damage_or_refuses_without_a_change
     assert!(faults.is_empty(), "{faults:#?}");
     assert!(refusals > 40, "{refusals}");
 }
+
+#[tokio::test]
+async fn no_combination_of_lost_files_loses_a_write_silently() {
+    const PARTS: [&str; 4] = ["log", "log-end", "state", "identity.json"];
+    let (directory, server) = ours::start().await;
+    fill(&server, 0..10).await;
+    server.shutdown().await;
+
+    for combination in 1..1 << PARTS.len() {
+        let copy = files::copy(directory.path());
+        let is_lost = |position: &usize| combination & (1 << position) != 0;
+        let lost: Vec<_> = (0..PARTS.len())
+            .filter(is_lost)
+            .map(|position| PARTS[position])
+            .collect();
+        // That is how a script for an earlier release empties a directory for a new member.
+        if ["log", "state", "identity.json"].iter().all(|name| lost.contains(name)) {
+            continue;
+        }
+        for name in &lost {
+            Harm::Delete.apply(&copy.path().join(name));
+        }
+        let before = fingerprint(copy.path());
+        match Server::start(ours::options(copy.path())).await {
+            Ok(server) => {
+                assert_eq!(server.kv().range(everything()).await.unwrap().count, 10, "{lost:?}");
+                server.shutdown().await;
+            }
+            Err(error) => assert!(fingerprint(copy.path()) == before, "{lost:?}: {error}"),
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use crate::common::files::{self, Harm};
 use crate::common::ours;
 use crate::common::requests::{compaction, everything, get, put, txn};
-use crate::damage_reports::{KEYS, filled, wait_for_scrub, wait_until};
+use crate::damage_reports::{KEYS, filled, filled_without_copy, wait_for_scrub, wait_until};
 use crate::damaged_files::fill;
 use keelson_kvstore::{Server, archive};
 use keelson_proto::etcdserverpb as pb;
@@ -96,7 +96,7 @@ async fn a_snapshot_and_the_log_repair_every_file_of_the_state_and_keep_the_late
 
 #[tokio::test]
 async fn a_snapshot_of_another_history_repairs_nothing() {
-    let directory = filled().await;
+    let directory = filled_without_copy().await;
     let (_other_directory, other) = ours::start().await;
     for number in 0..KEYS {
         other
@@ -123,7 +123,7 @@ async fn a_snapshot_of_another_history_repairs_nothing() {
 
 #[tokio::test]
 async fn writes_go_on_without_a_copy_and_a_compaction_ends_the_damage() {
-    let directory = filled().await;
+    let directory = filled_without_copy().await;
     files::spoil_value(directory.path(), "sst", 50, 2);
     let server = start(directory.path()).await;
     let kv = server.kv();
@@ -221,4 +221,71 @@ async fn accepting_the_loss_of_a_damaged_entry_ends_the_damage() {
     let server = start(directory.path()).await;
     assert_eq!(server.kv().range(everything()).await.unwrap().count, 30);
     assert_heals(server, directory.path()).await;
+}
+
+#[tokio::test]
+async fn a_log_that_has_its_first_entry_repairs_a_table() {
+    let directory = filled().await;
+    let hash = archive::hash_of_folder(directory.path(), 0).unwrap().hash;
+    files::spoil_value(directory.path(), "sst", 50, 2);
+    assert_eq!(
+        assert_heals(start(directory.path()).await, directory.path()).await,
+        hash
+    );
+}
+
+#[tokio::test]
+async fn a_repair_during_the_start_is_counted() {
+    let original = filled().await;
+    for (lost, repairs) in [
+        (None, 0),
+        (Some("state"), 1),
+        (Some("state/CURRENT"), 1),
+        (Some("log-end"), 1),
+    ] {
+        let copy = files::copy(original.path());
+        if let Some(name) = lost {
+            Harm::Delete.apply(&copy.path().join(name));
+        }
+        let server = start(copy.path()).await;
+        let metrics = server.kv().metrics().await.unwrap();
+        assert!(
+            metrics.contains(&format!("keelson_datastore_repairs_total {repairs}\n")),
+            "{lost:?}"
+        );
+        server.shutdown().await;
+    }
+}
+
+#[tokio::test]
+async fn after_an_accepted_loss_only_the_snapshots_before_it_repair() {
+    for is_snapshot_before_loss in [true, false] {
+        let directory = filled_without_copy().await;
+        let server = start(directory.path()).await;
+        if is_snapshot_before_loss {
+            save_snapshot(&server, directory.path()).await;
+        }
+        fill(&server, KEYS..KEYS + 10).await;
+        if !is_snapshot_before_loss {
+            save_snapshot(&server, directory.path()).await;
+        }
+        let killed = files::copy(directory.path());
+        server.shutdown().await;
+        files::spoil_value(killed.path(), "wal", KEYS + 5, 2);
+        files::spoil_value(killed.path(), "sst", 50, 2);
+
+        let new = killed.path().join("new");
+        let recovered = archive::recover(&ours::options(killed.path()), new.clone(), 77, 1000).await;
+        assert_eq!(
+            [recovered.is_ok(), new.exists()],
+            [is_snapshot_before_loss; 2],
+            "{recovered:?}"
+        );
+        if is_snapshot_before_loss {
+            let server = start(&new).await;
+            let values = server.kv().range(everything()).await.unwrap().kvs;
+            assert_eq!(values.len() as u64, KEYS + 5);
+            server.shutdown().await;
+        }
+    }
 }
