@@ -180,7 +180,8 @@ fn containerd() {
         "{STOP_PROCESS}; kill -9 $({PID}); yes | head -c 99999 >{DATA}/containerd/io.containerd.metadata.v1.bolt/meta.db"
     ));
     master.refuses("keelson up", "meta.db is damaged");
-    master.sh("kubectl get configmap kept");
+    // The command reports the damage at once, which may be before the API server listens.
+    master.sh_eventually("kubectl get configmap kept");
     master.refuses("keelson status", "`keelson down` and `keelson up`");
     database.assert_untouched();
     master.sh("keelson down; keelson up");
