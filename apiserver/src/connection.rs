@@ -10,12 +10,12 @@ use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
-use hyper::server::conn::http2;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
-use keelson_net::http::{HEAD_BYTES_MAX, Metered, PING_INTERVAL};
+use keelson_net::http::{Metered, PING_INTERVAL};
+use keelson_net::http2::ServerLimits;
 use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
 use keelson_net::{Connection, EverySecond, Gather, Gathered, gather};
 use std::future::{Future, poll_fn};
@@ -29,8 +29,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Streams of one HTTP/2 connection (upstream: http2-max-streams-per-connection).
 const STREAMS_MAX: u32 = 1000;
-const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 
 /// How long a draining server waits for the first request of a connection that it has accepted.
 const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
@@ -234,14 +232,8 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
     drain: Arc<Drain>,
     is_node: bool,
 ) -> Result<(), BoxError> {
-    let mut builder = http2::Builder::new(HereOrTask);
-    builder
-        .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS_MAX)
-        .max_header_list_size(HEAD_BYTES_MAX)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .keep_alive_interval(PING_INTERVAL);
+    let mut builder = ServerLimits::for_requests(STREAMS_MAX).builder(HereOrTask);
+    builder.keep_alive_interval(PING_INTERVAL);
     if is_node {
         // The tables of header compression would take 15 KB for each node, and save it little.
         builder.header_table_size(0).auto_date_header(false);
@@ -268,12 +260,7 @@ async fn serve_any<F: Future<Output = Response<Body>> + Send + 'static>(
     handle: impl Fn(Request<Incoming>) -> F + 'static,
     drain: Arc<Drain>,
 ) -> Result<(), BoxError> {
-    let mut builder = keelson_net::http::builder();
-    builder
-        .http2()
-        .max_concurrent_streams(STREAMS_MAX)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    let builder = keelson_net::http::builder(STREAMS_MAX);
     let lingered = async {
         drain.due().await;
         tokio::time::sleep(KEEPALIVE_LINGER).await;

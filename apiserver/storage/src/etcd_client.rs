@@ -32,12 +32,6 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Largest message from etcd: a page of a list, or a batch of events, bytes.
 const MESSAGE_BYTES_MAX: usize = 512 << 20;
-/// What one call may have under way, bytes.
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
-/// What all calls together may have under way, bytes: no limit but theirs. The HTTP/2 library closes a connection whose
-/// small answers wait in numbers that this window does not explain (half of it, at 256 bytes an answer): with the
-/// protocol's own 64 KiB that are some 150, and a thousand clients that open their watches at once have more.
-const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// Calls under way at once; more wait. Watches are not counted.
 const CALLS_MAX: usize = 1_000;
 /// How long a call goes on being tried, how long it may last in all, and the pauses after each round of the members.
@@ -102,9 +96,7 @@ fn channel(url: &str, tls: &Arc<ClientConfig>) -> Result<Channel, String> {
         .origin(origin)
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        .keep_alive_timeout(KEEPALIVE_TIMEOUT);
     Ok(socket.map_or_else(|| Dialer::tcp(route), Dialer::unix).lazy(&endpoint))
 }
 

@@ -5,6 +5,8 @@
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use hyper_util::rt::TokioIo;
 use keelson_net::client::{Alpn, Route, Stream};
+use keelson_net::http::HEAD_BYTES_MAX;
+use keelson_net::http2::{CLIENT_CONNECTION_WINDOW_BYTES, ReadAhead};
 use std::io;
 use std::path::PathBuf;
 use tokio::net::UnixStream;
@@ -38,16 +40,25 @@ impl Dialer {
 
     /// A channel that connects at the first call, and again after a loss.
     pub fn lazy(self, endpoint: &Endpoint) -> Channel {
-        endpoint.connect_with_connector_lazy(self.0)
+        with_limits(endpoint.clone()).connect_with_connector_lazy(self.0)
     }
 
     /// Connects now.
     pub fn connect(self, endpoint: Endpoint) -> BoxFuture<'static, Result<Channel, Error>> {
-        async move { endpoint.connect_with_connector(self.0).await }.boxed()
+        async move { with_limits(endpoint).connect_with_connector(self.0).await }.boxed()
     }
 }
 
-/// A lazy channel to a Unix socket, with tonic's default settings.
+/// Sets the limits of [`keelson_net::http2::client_builder`] on an endpoint.
+fn with_limits(endpoint: Endpoint) -> Endpoint {
+    endpoint
+        .initial_stream_window_size(ReadAhead::Consumed.bytes())
+        .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
+        .http2_max_header_list_size(HEAD_BYTES_MAX)
+        .http2_max_local_error_reset_streams(None)
+}
+
+/// A lazy channel to a Unix socket.
 pub fn unix_channel(socket: impl Into<PathBuf>) -> Channel {
     Dialer::unix(socket.into()).lazy(&Endpoint::from_static("http://localhost"))
 }

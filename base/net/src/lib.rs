@@ -4,6 +4,7 @@
 //! - [`ThreadPool`] spreads connections over threads.
 //! - [`tls`] has the settings of TLS.
 //! - [`http`] serves HTTP with limits on heads and on silence. [`client`] sends it.
+//! - [`http2`] has the limits of HTTP/2.
 //! - [`EverySecond`] keeps the verdict on a client certificate current.
 //! - [`gather`] joins the frames of HTTP/2 into one write.
 //!
@@ -15,6 +16,7 @@ mod connections;
 mod every_second;
 mod gather;
 pub mod http;
+pub mod http2;
 mod open_files;
 mod thread_pool;
 pub mod tls;

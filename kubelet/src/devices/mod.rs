@@ -2,7 +2,6 @@
 //!
 //! Invariants: what a pod holds is on disk before a container can use it, and is given back only after the pod's
 //! containers have ended. A container gets all of its devices or does not start.
-mod authority;
 mod cdi;
 mod checkpoint;
 mod dra;

@@ -2,6 +2,7 @@
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::service::TowerToHyperService;
 use keelson_client::transport::BoxError;
+use keelson_net::http2::{IgnoreAuthority, ServerLimits};
 use std::fs;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt};
@@ -11,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 const CONNECTIONS_MAX: usize = 256;
-const PIPE_BYTES: usize = 16 << 10;
+const STREAMS_MAX: u32 = 200;
 
 /// Removes all sockets in `dir` first: that is how device plugins learn that they must register again.
 pub fn bind(dir: &Path) -> io::Result<UnixListener> {
@@ -39,12 +40,8 @@ pub async fn serve(listener: UnixListener, routes: Routes, stop: CancellationTok
 }
 
 async fn connection(stream: UnixStream, routes: Routes) -> Result<(), BoxError> {
-    let (from_client, to_client) = stream.into_split();
-    let (repaired, to_server) = tokio::io::simplex(PIPE_BYTES);
-    let io = TokioIo::new(tokio::io::join(repaired, to_client));
-    let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-    tokio::select! {
-        served = server.serve_connection(io, TowerToHyperService::new(routes)) => Ok(served?),
-        copied = super::authority::copy(from_client, to_server) => Ok(copied?),
-    }
+    // Clients written in Go send the socket's path as the authority.
+    let io = TokioIo::new(IgnoreAuthority::new(stream));
+    let server = ServerLimits::for_requests(STREAMS_MAX).builder(TokioExecutor::new());
+    Ok(server.serve_connection(io, TowerToHyperService::new(routes)).await?)
 }

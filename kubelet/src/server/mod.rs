@@ -43,7 +43,6 @@ const CONNECTIONS_MAX: usize = 8192;
 const SESSIONS_MAX: usize = 4096;
 /// Streams of one HTTP/2 connection.
 const H2_STREAMS_MAX: u32 = 250;
-const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 
 /// The port, taken before the node is registered with it.
 pub struct Listener {
@@ -126,11 +125,7 @@ async fn serve(
         let (state, connection) = (state.clone(), shared.clone());
         async move { routes::handle(&state, &connection, &certificate, request).await }
     };
-    let mut builder = keelson_net::http::builder();
-    builder
-        .http2()
-        .max_concurrent_streams(H2_STREAMS_MAX)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES);
+    let builder = keelson_net::http::builder(H2_STREAMS_MAX);
     // Followed logs do not end by themselves: the drain is bounded.
     let drained = async {
         stop.cancelled().await;

@@ -2,10 +2,11 @@
 
 use super::proxy::Proxy;
 use super::{Address, Alpn, Body, BoxError, Origin, Route, Settings, Stream, http1};
+use crate::http2::{ReadAhead, client_builder};
 use http::{HeaderValue, Request, Response, header};
 use http_body_util::BodyExt;
 use hyper::client::conn::{http1 as h1, http2 as h2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,8 +23,6 @@ const TRIES_MAX: u32 = 3;
 /// HTTP/2 pings of a connection with open streams, as in client-go.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
 type Idle = Mutex<Vec<(Instant, h1::SendRequest<Body>)>>;
 
@@ -144,10 +143,7 @@ impl Pool {
         if !is_http2 {
             return Ok(Lease::Http1(Some(http1(stream).await?), Some(self.idle.clone())));
         }
-        let (sender, connection) = h2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        let (sender, connection) = client_builder(ReadAhead::Consumed)
             .keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .handshake(TokioIo::new(stream))

@@ -3,11 +3,12 @@
 //! The machine that has dialled plays the server. It leads every stream to one address of its own choice.
 
 use super::{BoxFuture, Stream};
+use crate::http2::{ReadAhead, ServerLimits, client_builder};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::Empty;
-use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper::client::conn::http2::SendRequest;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,10 +16,6 @@ use tokio::net::TcpStream;
 
 /// Shorter than the time after which a NAT forgets a connection.
 const PING: Duration = Duration::from_secs(15);
-const STREAMS_MAX: u32 = 4096;
-const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-/// Readers that stand still must not hold up the other streams.
-const CONNECTION_WINDOW_BYTES: u32 = STREAMS_MAX * STREAM_WINDOW_BYTES;
 
 /// The end that has accepted the connection. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -28,14 +25,8 @@ impl Tunnel {
     /// Also returns a future that must be polled, and that ends with the connection.
     pub fn accept(stream: Stream) -> BoxFuture<'static, io::Result<(Tunnel, BoxFuture<'static, ()>)>> {
         Box::pin(async move {
-            let mut builder = Builder::new(TokioExecutor::new());
-            builder
-                .timer(TokioTimer::new())
-                .keep_alive_interval(PING)
-                .keep_alive_while_idle(true);
-            builder
-                .initial_stream_window_size(STREAM_WINDOW_BYTES)
-                .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+            let mut builder = client_builder(ReadAhead::Relayed);
+            builder.keep_alive_interval(PING).keep_alive_while_idle(true);
             let (sender, connection) = builder
                 .handshake(TokioIo::new(stream))
                 .await
@@ -67,14 +58,8 @@ impl Tunnel {
     pub fn serve(response: Response<super::Body>, target: SocketAddr) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
             let stream = hyper::upgrade::on(response).await.map_err(io::Error::other)?;
-            let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
-            builder
-                .timer(TokioTimer::new())
-                .keep_alive_interval(PING)
-                .max_concurrent_streams(STREAMS_MAX);
-            builder
-                .initial_stream_window_size(STREAM_WINDOW_BYTES)
-                .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+            let mut builder = ServerLimits::TUNNEL.builder(TokioExecutor::new());
+            builder.keep_alive_interval(PING);
             let service = hyper::service::service_fn(move |request| forward(request, target));
             builder
                 .serve_connection(stream, service)

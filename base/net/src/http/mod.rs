@@ -11,9 +11,10 @@ pub use request_line::{BodyLength, Escaping};
 
 use crate::Connection;
 use crate::client::BoxError;
+use crate::http2::ServerLimits;
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response, StatusCode, Version};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use std::convert::Infallible;
 use std::pin::pin;
@@ -31,19 +32,15 @@ const CLOSING_IDLE_MAX: Duration = Duration::from_secs(5);
 /// An HTTP/2 client that has vanished is noticed by a ping.
 pub const PING_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Settings for HTTP/1.1 and HTTP/2. A server adds its own numbers of streams and windows.
-pub fn builder() -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
+/// Returns the builder of a server for HTTP/1.1 and HTTP/2, which allows `streams` requests at once on one connection.
+pub fn builder(streams: u32) -> Builder<TokioExecutor> {
+    let mut builder = ServerLimits::for_requests(streams).auto_builder();
     builder
         .http1()
         .header_read_timeout(None)
         .max_buf_size(HEAD_BYTES_MAX as usize)
         .max_headers(HEADERS_MAX);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .max_header_list_size(HEAD_BYTES_MAX)
-        .keep_alive_interval(PING_INTERVAL);
+    builder.http2().keep_alive_interval(PING_INTERVAL);
     builder
 }
 

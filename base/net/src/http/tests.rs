@@ -19,7 +19,7 @@ fn connect() -> DuplexStream {
         }
         Response::new(format!("<{}>", request.headers().len()))
     };
-    tokio::spawn(async move { serve(&builder(), server, connection, handle, std::future::pending()).await });
+    tokio::spawn(async move { serve(&builder(100), server, connection, handle, std::future::pending()).await });
     client
 }
 
@@ -103,7 +103,7 @@ async fn a_large_body_arrives_in_small_pieces() {
         let (sum, largest): (usize, _) = (lengths.iter().sum(), lengths.iter().max().unwrap());
         Response::new(format!("<{sum} {largest}>"))
     };
-    tokio::spawn(async move { serve(&builder(), server, connection, handle, std::future::pending()).await });
+    tokio::spawn(async move { serve(&builder(100), server, connection, handle, std::future::pending()).await });
     let request = format!("PUT / HTTP/1.1\r\ncontent-length: {BYTES}\r\n\r\n{}", "x".repeat(BYTES));
     client.write_all(request.as_bytes()).await.unwrap();
     let (response, _) = rest(client).await;

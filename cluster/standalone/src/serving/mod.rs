@@ -123,8 +123,7 @@ impl Server {
             let body = Limited::new(body, log_level::BODY_BYTES_MAX).boxed();
             async move { server.answer(&caller, head, body).await }
         };
-        let mut builder = keelson_net::http::builder();
-        builder.http2().max_concurrent_streams(STREAMS_MAX);
+        let builder = keelson_net::http::builder(STREAMS_MAX);
         keelson_net::http::serve(&builder, stream, connection, handle, std::future::pending()).await
     }
 

@@ -13,6 +13,8 @@ use keelson_machinery::status::ApiError;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+/// The number of requests at once on one HTTP/2 connection.
+const STREAMS_MAX: u32 = 200;
 const CONNECTIONS_MAX: usize = 1024;
 
 /// The cluster that the console shows.
@@ -68,7 +70,7 @@ impl Server {
             };
             async move {
                 keelson_net::http::serve(
-                    &keelson_net::http::builder(),
+                    &keelson_net::http::builder(STREAMS_MAX),
                     stream,
                     connection,
                     handle,

@@ -10,6 +10,7 @@ use h2::{Reason, RecvStream};
 use http::header::{CONNECTION, CONTENT_LENGTH, DATE, HeaderValue, TRANSFER_ENCODING, UPGRADE};
 use http::{Request, Response};
 use http_body::Body;
+use keelson_net::http2::{IgnoreAuthority, ServerLimits};
 use keelson_net::{Gather, Gathered, gather};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -28,11 +29,7 @@ const TURN_MAX: Duration = Duration::from_millis(1);
 /// What a connection may do.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
-    /// Calls under way.
-    pub streams_max: u32,
-    pub header_list_bytes_max: u32,
-    pub stream_window_bytes: u32,
-    pub connection_window_bytes: u32,
+    pub limits: ServerLimits,
     /// Silence before a ping, and before the end after it.
     pub keepalive: Option<(Duration, Duration)>,
     /// How long calls may go on when the server stops.
@@ -58,13 +55,8 @@ pub async fn serve<T>(
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (io, gathered) = gather(io);
-    let handshake = h2::server::Builder::new()
-        .max_concurrent_streams(terms.streams_max)
-        .max_header_list_size(terms.header_list_bytes_max)
-        .initial_window_size(terms.stream_window_bytes)
-        .initial_connection_window_size(terms.connection_window_bytes)
-        .handshake::<_, Bytes>(io);
+    let (io, gathered) = gather(IgnoreAuthority::new(io));
+    let handshake = terms.limits.h2_builder().handshake::<_, Bytes>(io);
     let arrivals = gathered.clone();
     let mut serving = pin!(async move {
         let mut stopped = Box::pin(stop.cancelled_owned());

@@ -63,7 +63,8 @@ fn host_name(request: &Request) -> String {
 
 pub async fn control(State(access): State<Access>, request: Request, next: Next) -> Response {
     let inner = &access.0;
-    if request.extensions().get::<Secure>().is_none() {
+    // The authority of HTTP/2 is ignored. No browser speaks it without TLS, so it cannot serve DNS rebinding.
+    if request.extensions().get::<Secure>().is_none() && request.version() < http::Version::HTTP_2 {
         let host = host_name(&request);
         if !allows(&inner.host_whitelist, &host) {
             tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");

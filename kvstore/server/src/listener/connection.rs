@@ -10,6 +10,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use keelson_net::http2::ServerLimits;
 use keelson_net::tls::{self, ServerConfig};
 use std::io;
 use std::net::IpAddr;
@@ -24,12 +25,8 @@ const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(120);
 const HEADER_TIMEOUT: Duration = Duration::from_secs(300);
 /// Bytes of the head of an HTTP/1.1 request, and as much read ahead of its body.
 const HEADER_BYTES_MAX: usize = 1 << 20;
-/// Bytes of the headers of a call.
-const HEADER_LIST_BYTES_MAX: u32 = 1 << 20;
 /// Calls under way on one connection, whatever the options allow: it guards memory.
 const STREAMS_MAX: u32 = 100_000;
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 /// How long open connections may go on when the server stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same of other members, whose streams never end by themselves and who have a new leader by then.
@@ -201,10 +198,7 @@ impl Connection {
 
     async fn serve_http2(self, stream: Rewound, certificate: Option<PeerCertificate>) {
         let terms = Terms {
-            streams_max: self.limits.streams,
-            header_list_bytes_max: HEADER_LIST_BYTES_MAX,
-            stream_window_bytes: STREAM_WINDOW_BYTES,
-            connection_window_bytes: CONNECTION_WINDOW_BYTES,
+            limits: ServerLimits::for_datastore(self.limits.streams),
             keepalive: self
                 .limits
                 .keepalive_interval

@@ -16,6 +16,7 @@ use crate::listener::Remote;
 use bytes::Bytes;
 use futures::{SinkExt, Stream, StreamExt, stream};
 use keelson_grpc::Dialer;
+use keelson_net::http2::ServerLimits;
 use keelson_proto::peer as pb;
 use keelson_proto::peer::peer_client::PeerClient;
 use parking_lot::Mutex;
@@ -36,9 +37,6 @@ use tonic::transport::{Channel, Endpoint};
 const AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// Writes that wait for the call, each of no more than a frame or two.
 const WRITES_MAX: usize = 16;
-const HEADER_LIST_BYTES_MAX: u32 = 1 << 20;
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// How long calls of the other side may go on when this one stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -66,9 +64,7 @@ pub fn borrow(
         // When it has ended there is no other: the next one is lent anew.
         std::future::ready(io.ok_or(io::Error::from(io::ErrorKind::NotConnected)))
     });
-    let endpoint = Endpoint::from_static("http://member.invalid")
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    let endpoint = Endpoint::from_static("http://member.invalid");
     let client = PeerClient::new(dialer.lazy(&endpoint))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -141,10 +137,7 @@ impl Offer {
             certificate: None,
         };
         let terms = Terms {
-            streams_max: STREAMS_MAX,
-            header_list_bytes_max: HEADER_LIST_BYTES_MAX,
-            stream_window_bytes: STREAM_WINDOW_BYTES,
-            connection_window_bytes: CONNECTION_WINDOW_BYTES,
+            limits: ServerLimits::for_lent_connection(STREAMS_MAX),
             // The connection that was lent has its own.
             keepalive: None,
             drain: DRAIN_TIMEOUT,

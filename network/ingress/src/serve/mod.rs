@@ -30,8 +30,8 @@ use arc_swap::ArcSwap;
 use front::Client;
 use futures::future::Either;
 use futures::stream::{FuturesUnordered, StreamExt};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto;
+use hyper_util::rt::TokioIo;
+use keelson_net::http2::ServerLimits;
 use keelson_net::tls::HANDSHAKE_TIMEOUT;
 use keelson_net::{Connections, ThreadPool};
 use rustix::net::sockopt;
@@ -48,7 +48,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 const CONNECTIONS_MAX: usize = 16_384;
-const STREAMS_MAX: u32 = 128;
 const HEAD_BYTES_MAX: u32 = 64 * 1024;
 /// A connection is closed after a whole period without a request. This also bounds the time for a request's head.
 const IDLE_PERIOD: Duration = Duration::from_secs(75);
@@ -234,12 +233,8 @@ async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> 
         peer.used.store(true, Ordering::Relaxed);
         request::answer(peer.clone(), request)
     });
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+    let mut builder = ServerLimits::INGRESS.auto_builder();
     builder.http1().max_buf_size(HEAD_BYTES_MAX as usize);
-    builder
-        .http2()
-        .max_concurrent_streams(STREAMS_MAX)
-        .max_header_list_size(HEAD_BYTES_MAX);
     let mut connection = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     let idle = || async {
         loop {

@@ -172,8 +172,7 @@ pub(super) async fn serve_metrics(registry: Registry, listener: TcpListener) {
             std::future::ready(response)
         };
         // With HTTP/2, one connection could make the node hold hundreds of pages.
-        let mut builder = keelson_net::http::builder();
-        builder.http2().max_concurrent_streams(1);
+        let builder = keelson_net::http::builder(1);
         async move { keelson_net::http::serve(&builder, stream, connection, handle, std::future::pending()).await }
     };
     keelson_net::Connections::new(SCRAPERS)

@@ -6,7 +6,8 @@ use crate::backends::Endpoint;
 use crate::limits::RESPONSE_HEADERS_MAX;
 use crate::routing::rule::{BackendTls, Protocol};
 use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
+use keelson_net::http2::{ReadAhead, client_builder};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::thread::ThreadId;
@@ -120,7 +121,7 @@ impl Lease {
             Box::new(stream)
         };
         let sender = if protocol.http2 {
-            let mut builder = http2::Builder::new(TokioExecutor::new());
+            let mut builder = client_builder(ReadAhead::Relayed);
             let (sender, connection) = builder
                 .max_header_list_size(HEAD_BYTES_MAX)
                 .handshake(TokioIo::new(stream))
