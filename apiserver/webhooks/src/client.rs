@@ -25,6 +25,13 @@ pub struct Error {
     is_transient: bool,
 }
 
+impl Error {
+    /// Returns the message without what it quotes of the response.
+    pub fn without_response_body(&self) -> &str {
+        self.message.split(": \"").next().unwrap_or_default()
+    }
+}
+
 /// A client for one URL. It connects at the first call.
 pub struct WebhookClient {
     transport: NetTransport,

@@ -67,7 +67,7 @@ fn secrets_pattern(state: &State) -> Result<Regex> {
         setting::values(state),
         Registries::load(state).ok().flatten().unwrap_or_default().logins,
     );
-    let of_settings = setting::all().filter_map(|setting| setting.secret_part(&values[setting.key]));
+    let of_settings = setting::all().flat_map(|setting| setting.secret_parts(&values[setting.key]));
     let of_logins = logins
         .values()
         .flat_map(|login| entries(&login["auth"]))

@@ -93,11 +93,7 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
     for setting in setting::all().filter(|setting| state.is_master() || setting.scope != Scope::ControlPlane) {
         let key = setting.key;
         let value = &now[key];
-        let shown = |value: &Value| {
-            setting
-                .secret_part(value)
-                .map_or(value.clone(), |secret| format(value).replace(secret, "(hidden)").into())
-        };
+        let shown = |value: &Value| setting.without_secrets(value);
         let source = match state.origins.get(key) {
             Some(origin) => &*origin.source,
             None if defaults[key] == *value || known.is_none() => "default",

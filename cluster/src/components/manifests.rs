@@ -2,8 +2,9 @@
 
 use super::watched_directory::{CHECK, WatchedDirectory};
 use super::{Context, Master};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_client::{Client, untyped};
-use keelson_machinery::tree::{items, text};
+use keelson_machinery::tree::{entries, items, text};
 use keelson_stdx::failure::{Context as _, Failure, Result};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -107,5 +108,53 @@ async fn apply(admin: &Client, object: &Value) -> Result<()> {
         "application/json",
         Some(object.to_string().into()),
     );
-    sent.await.map(drop).map_err(|error| Failure::new(error.to_string()))
+    match sent.await {
+        Ok(_) => Ok(()),
+        Err(error) if kind == "Secret" => Err(refusal_of_secret(object, &error)),
+        Err(error) => Err(Failure::new(error.to_string())),
+    }
+}
+
+/// Returns why a Secret was refused, without the server's message if that may quote a value. The reason becomes an Event,
+/// which many more may read than the Secret.
+fn refusal_of_secret(secret: &Value, error: &keelson_client::Error) -> Failure {
+    const FIELDS: [&str; 7] = [
+        "apiVersion",
+        "kind",
+        "metadata",
+        "type",
+        "immutable",
+        "data",
+        "stringData",
+    ];
+    // These are about the namespace, the server or the way to it.
+    if matches!(error.code(), 0 | 404 | 429 | 503 | 504) {
+        return Failure::new(error.to_string());
+    }
+    let mut faults = Vec::new();
+    for (field, value) in entries(secret) {
+        if !FIELDS.contains(&field.as_str()) {
+            faults.push(format!("unknown field {field:?}"));
+        } else if matches!(field.as_str(), "data" | "stringData") && !(value.is_object() || value.is_null()) {
+            faults.push(format!("{field} must be a map"));
+        }
+    }
+    for field in ["data", "stringData"] {
+        for (key, value) in entries(&secret[field]) {
+            match value.as_str() {
+                None => faults.push(format!("{field}[{key}] must be a text: put it in quotes")),
+                Some(text) if field == "data" && BASE64_STANDARD.decode(text.replace(['\r', '\n'], "")).is_err() => {
+                    faults.push(format!("data[{key}] must be base64: use stringData for plain text"));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+    if faults.is_empty() {
+        faults.push(format!(
+            "refused with status {}; `kubectl apply --server-side --dry-run=server` shows why",
+            error.code()
+        ));
+    }
+    Failure::new(faults.join(", "))
 }

@@ -2,6 +2,7 @@
 
 use crate::state::config::PROXY_VARIABLES;
 use crate::state::{State, comma_separated};
+use keelson_stdx::Secret;
 use std::collections::BTreeMap;
 
 /// Holds the inherited values as JSON, for a process that starts itself again with other settings.
@@ -21,16 +22,17 @@ fn inherited() -> Values {
 /// The variables of the cluster's process, or of its containerd. `None` is one that must not be set.
 pub fn variables(state: &State, is_containerd: bool) -> BTreeMap<String, Option<String>> {
     let (node, mut values) = (&state.node, inherited());
+    let url = |url: &Option<Secret>| url.as_ref().map(|url| url.expose().to_owned());
     let set = [
-        &node.http_proxy,
-        &node.https_proxy,
-        &node.no_proxy,
-        &node.containerd_http_proxy,
-        &node.containerd_https_proxy,
-        &node.containerd_no_proxy,
+        url(&node.http_proxy),
+        url(&node.https_proxy),
+        node.no_proxy.clone(),
+        url(&node.containerd_http_proxy),
+        url(&node.containerd_https_proxy),
+        node.containerd_no_proxy.clone(),
     ];
     for (value, set) in values.iter_mut().zip(set) {
-        *value = set.clone().or(value.take()).filter(|value| !value.is_empty());
+        *value = set.or(value.take()).filter(|value| !value.is_empty());
     }
     let [http, https, mut direct] =
         [0, 1, 2].map(|i| values[i + 3].clone().filter(|_| is_containerd).or(values[i].clone()));

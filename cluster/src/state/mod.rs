@@ -99,7 +99,7 @@ pub struct State {
     pub master: config::table::MasterOptions,
     /// The secret with which this master admits machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<String>,
+    pub token: Option<keelson_stdx::Secret>,
     /// The file of settings, unless it is the usual one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<std::path::PathBuf>,
@@ -173,7 +173,9 @@ impl State {
         if let (Some(ip), Some(first)) = (file.get("nodeIp").cloned(), file.pointer_mut("/nodeIps/0")) {
             *first = ip;
         }
-        let state: State = serde_json::from_value(file).context(|| "read the fields")?;
+        let state: State = serde_json::from_value(file)
+            .map_err(keelson_stdx::secret::without_value)
+            .context(|| "read the fields")?;
         state.cluster.validate()?;
         if state.node_ips.is_empty() || state.node_cidrs.is_empty() {
             return Err(Failure::new("nodeIps and nodeCidrs must not be empty"));

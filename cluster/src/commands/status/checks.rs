@@ -94,6 +94,13 @@ pub fn of_files(layout: &Layout, state: &State) -> Vec<Check> {
             format!("the last snapshot has failed ({why}): {remedy}"),
         ));
     }
+    if let Some(why) = crate::operations::backup::last_pruning_failure(layout).filter(|_| state.master.etcd_s3) {
+        let remedy = "allow that, or expire them with a lifecycle rule of the bucket";
+        findings.push((
+            Level::Warning,
+            format!("backups reach S3, but old ones are not deleted ({why}): {remedy}"),
+        ));
+    }
     for path in data::store::kept_by_repairs(layout) {
         findings.push((
             Level::Warning,

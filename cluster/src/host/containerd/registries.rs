@@ -6,6 +6,7 @@ use crate::state::data::{self, delete};
 use crate::state::layout::{Layout, private_dir};
 use http::Uri;
 use keelson_stdx::failure::{Context, Result};
+use keelson_stdx::secret;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -114,6 +115,7 @@ impl Mirror {
         prefixes.extend(has_others.then(String::new));
         for given in self.endpoint.iter().flatten() {
             let invalid = || {
+                let given = secret::hide(given, secret::url_credentials(given));
                 format!(
                     "endpoint {given:?}: use a URL such as https://registry.example.com:5000, and `configs` for a login"
                 )
@@ -182,7 +184,7 @@ impl Registries {
 
     fn parse(text: &str, path: &Path, only_mirrors: bool) -> Result<Registries, String> {
         let tree = parse_yaml(text)?;
-        let file: Option<File> = serde_path_to_error::deserialize(tree).map_err(|error| error.to_string())?;
+        let file: Option<File> = serde_path_to_error::deserialize(tree).map_err(secret::without_value)?;
         let (File { mirrors, configs }, mut all) = (file.unwrap_or_default(), Registries::default());
         // containerd matches logins by host, so that of `*` reaches only the hosts that the file names.
         let mut access = |host: &str| {

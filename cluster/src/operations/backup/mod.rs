@@ -19,7 +19,7 @@ mod volumes;
 pub use log_loss::accept_log_loss;
 pub use manifest::input_file;
 pub use restore::{create_store, restore};
-pub use schedule::last_failure;
+pub use schedule::{last_failure, last_pruning_failure};
 
 use crate::host::api;
 use crate::state::layout::Layout;
@@ -43,7 +43,7 @@ pub fn send_to_s3(layout: &Layout, snapshot: Option<&Path>, passphrase_file: Opt
     let snapshot = snapshot.map_or_else(|| take_snapshot(layout, &state), open)?;
     api::block_on(async {
         let admin = api::local_client(layout, &state).ok();
-        s3::save(layout, &state, admin.as_ref(), snapshot, false).await
+        Ok(s3::save(layout, &state, admin.as_ref(), snapshot, false).await?.url)
     })
 }
 

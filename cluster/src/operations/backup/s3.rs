@@ -3,9 +3,9 @@
 use super::bucket::Bucket;
 use crate::host::api;
 use crate::operations::join::preset;
-use crate::state::config::Settings;
 use crate::state::config::setting::{self, Stage};
 use crate::state::config::table::MasterOptions;
+use crate::state::config::{Origin, Settings};
 use crate::state::layout::Layout;
 use crate::state::{State, data};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -30,11 +30,41 @@ pub fn check(state: &State) -> Result<()> {
     }
 }
 
+/// Stores the keys in the command's environment, which a service would not have. Keys that were set in another way stay.
+pub fn remember_keys(state: &mut State, variable: impl Fn(&str) -> Option<String>) {
+    const ACCESS_KEY: &str = "AWS_ACCESS_KEY_ID";
+    const SECRET_KEY: &str = "AWS_SECRET_ACCESS_KEY";
+    let options = &mut state.master;
+    let origin = state.origins.get("etcd-s3-access-key");
+    let is_from_variable = origin.is_some_and(|origin| origin.source == format!("${ACCESS_KEY}"));
+    let has_other_keys = options.etcd_s3_config_secret.is_some()
+        || (!is_from_variable && (options.etcd_s3_access_key.is_some() || options.etcd_s3_secret_key.is_some()));
+    if !options.etcd_s3 || has_other_keys || variable(ACCESS_KEY).and(variable(SECRET_KEY)).is_none() {
+        return;
+    }
+    for (key, name, stored) in [
+        ("etcd-s3-access-key", ACCESS_KEY, &mut options.etcd_s3_access_key),
+        ("etcd-s3-secret-key", SECRET_KEY, &mut options.etcd_s3_secret_key),
+        (
+            "etcd-s3-session-token",
+            "AWS_SESSION_TOKEN",
+            &mut options.etcd_s3_session_token,
+        ),
+    ] {
+        *stored = variable(name).map(Into::into);
+        state.origins.remove(key);
+        if stored.is_some() {
+            let source = format!("${name}");
+            state.origins.insert(key.into(), Origin { source, in_files: None });
+        }
+    }
+}
+
 /// Returns the passphrase that the settings give for backups in S3.
 pub fn passphrase(state: &State) -> Result<Vec<u8>> {
     match (&state.master.backup_passphrase_file, &state.token) {
         (Some(file), _) => super::passphrase::read(Some(file), false),
-        (None, Some(token)) => Ok(preset::split(token).1.into()),
+        (None, Some(token)) => Ok(preset::split(token.expose()).1.into()),
         (None, None) => Err(Failure::new(
             "backups in S3 are encrypted: set `token` or `backup-passphrase-file`, and keep a copy elsewhere",
         )),
@@ -47,6 +77,7 @@ pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)
     let mut ca = None;
     if let Some((name, admin)) = state.master.etcd_s3_config_secret.as_ref().zip(admin) {
         let reading = || format!("Secret kube-system/{name}");
+        let mut ca_config_map = None;
         let secret = untyped::send(
             admin,
             http::Method::GET,
@@ -62,12 +93,20 @@ pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)
             ) {
                 (_, "") => {}
                 ("etcd-s3-endpoint-ca", pem) => ca = Some(pem.to_owned()),
+                ("etcd-s3-endpoint-ca-name", name) => ca_config_map = Some(name.to_owned()),
                 (_, value) => {
                     let setting = setting::find(key).filter(|_| key.starts_with("etcd-s3-"));
                     let setting = setting.ok_or_else(|| format!("unknown key {key}")).context(reading)?;
-                    setting.set(&mut of_secret, &[value.to_owned()]).context(reading)?;
+                    // The parser's message would quote the value.
+                    let parsed = setting.set(&mut of_secret, &[value.to_owned()]);
+                    parsed
+                        .map_err(|_| format!("the value of {key} is not valid"))
+                        .context(reading)?;
                 }
             }
+        }
+        if let Some(name) = ca_config_map {
+            *ca.get_or_insert_default() += &read_ca_bundle(admin, &name).await?;
         }
     }
     let mut defaults = State::default();
@@ -79,6 +118,22 @@ pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)
         Bucket::new(&options, ca.as_deref())?,
         options.etcd_s3_retention.unwrap_or(state.snapshots.retention()),
     ))
+}
+
+/// Returns the certificates in all keys of a ConfigMap in `kube-system`.
+async fn read_ca_bundle(admin: &Client, name: &str) -> Result<String> {
+    let path = format!("/api/v1/namespaces/kube-system/configmaps/{}", untyped::escape(name));
+    let config_map = untyped::get(admin, &path).await;
+    let config_map = config_map.context(|| "read the ConfigMap that etcd-s3-endpoint-ca-name names")?;
+    let mut bundle = String::new();
+    for (_, pem) in entries(&config_map["data"]) {
+        bundle += &format!("\n{}", text(pem));
+    }
+    for (_, encoded) in entries(&config_map["binaryData"]) {
+        let pem = BASE64_STANDARD.decode(text(encoded)).unwrap_or_default();
+        bundle += &format!("\n{}", String::from_utf8_lossy(&pem));
+    }
+    Ok(bundle)
 }
 
 /// Splits the name of a backup into `KIND-NODE` and the time.
@@ -96,14 +151,50 @@ pub async fn list(bucket: &Bucket) -> Result<Vec<(String, u64)>> {
     Ok(all)
 }
 
-/// Uploads a backup of `snapshot`, and returns its URL. After a scheduled backup, this node's oldest ones are deleted.
+/// A backup that has reached the bucket.
+pub struct Uploaded {
+    pub url: String,
+    /// Whether the backups beyond the retention were deleted. Many keys for backups may not delete.
+    pub pruning: Result<()>,
+}
+
+/// Uploads a file. With a `retention`, it also deletes the oldest backups of the same kind and node.
+pub(super) async fn upload(bucket: &Bucket, name: &str, file: File, retention: Option<u16>) -> Result<Uploaded> {
+    let outcome = bucket.put(name, file).await;
+    // After a failure too: the bucket may be full of backups that a lower retention no longer wants.
+    let pruning = match retention {
+        Some(retention) => prune(bucket, name, retention.saturating_sub(outcome.is_ok().into())).await,
+        None => Ok(()),
+    };
+    outcome.map(|()| Uploaded {
+        url: bucket.url(name),
+        pruning,
+    })
+}
+
+/// Deletes the backups in the series of `new`, except `new` itself and the latest `kept` others.
+async fn prune(bucket: &Bucket, new: &str, kept: u16) -> Result<()> {
+    let series = |name| split(name).map(|(series, _)| series);
+    let all = list(bucket).await?;
+    let older: Vec<&str> = all
+        .iter()
+        .map(|(name, _)| name.as_str())
+        .filter(|name| *name != new && series(name) == series(new))
+        .collect();
+    for name in &older[..older.len().saturating_sub(kept.into())] {
+        bucket.delete(name).await?;
+    }
+    Ok(())
+}
+
+/// Uploads a backup of `snapshot`. After a scheduled backup, this node's oldest ones are deleted.
 pub async fn save(
     layout: &Layout,
     state: &State,
     admin: Option<&Client>,
     snapshot: File,
     is_scheduled: bool,
-) -> Result<String> {
+) -> Result<Uploaded> {
     let (bucket, retention) = open(state, admin).await?;
     let copies = (layout.clone(), state.clone());
     let file = tokio::task::spawn_blocking(move || {
@@ -118,18 +209,13 @@ pub async fn save(
         state.node_name
     );
     let new = format!("{series}-{}{ENDING}", data::timestamp());
-    bucket.put(&new, file.await.context(|| "encrypt the backup")??).await?;
-    let mut older = if is_scheduled { list(&bucket).await? } else { Vec::new() };
-    older.retain(|(name, _)| *name != new && split(name).is_some_and(|(found, _)| found == series));
-    older.truncate(older.len().saturating_sub(retention.saturating_sub(1).into()));
-    for (name, _) in older {
-        bucket.delete(&name).await?;
-    }
-    Ok(bucket.url(&new))
+    let file = file.await.context(|| "encrypt the backup")??;
+    upload(&bucket, &new, file, is_scheduled.then_some(retention)).await
 }
 
-/// Downloads `latest`, `NAME` or `//BUCKET/FOLDER/NAME` to the cluster's disk.
-pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<tempfile::NamedTempFile> {
+/// Downloads `latest`, `NAME` or `//BUCKET/FOLDER/NAME` to the cluster's disk. The file has no name, so an
+/// interruption leaves nothing behind.
+pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<File> {
     let admin = api::local_client(layout, state).ok();
     let mut state = state.clone();
     if let Some((bucket, key)) = name
@@ -146,7 +232,7 @@ pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<tempfi
         .ancestors()
         .find(|directory| directory.exists())
         .unwrap_or(&layout.data);
-    let file = tempfile::NamedTempFile::new_in(near).context(|| "create a temporary file")?;
+    let file = tempfile::tempfile_in(near).context(|| "create a temporary file")?;
     api::block_on(async {
         let (bucket, _) = open(&state, admin.as_ref()).await?;
         let name = match name {
@@ -160,7 +246,29 @@ pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<tempfi
             name => name.to_owned(),
         };
         keelson_print::println!("  downloading {}", bucket.url(&name));
-        bucket.get(&name, file.as_file()).await
+        bucket.get(&name, &file).await
     })?;
     Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_keys_of_the_environment_are_remembered_only_for_s3_and_replace_only_their_like() {
+        let environment = |value: &'static str| move |name: &str| name.contains("KEY").then(|| value.to_owned());
+        let mut state = State::example();
+        remember_keys(&mut state, environment("first"));
+        assert_eq!(state, State::example());
+        state.master.etcd_s3 = true;
+        for value in ["first", "second"] {
+            remember_keys(&mut state, environment(value));
+            remember_keys(&mut state, |_| None);
+            assert_eq!(state.master.etcd_s3_secret_key, Some(value.into()));
+        }
+        state.origins.clear();
+        remember_keys(&mut state, environment("third"));
+        assert_eq!(state.master.etcd_s3_secret_key, Some("second".into()));
+    }
 }

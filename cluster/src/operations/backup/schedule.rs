@@ -38,6 +38,9 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
         .as_deref()
         .map(crate::state::config::parsers::parse_cron)
         .transpose()?;
+    // A process that was killed during a snapshot has left this file.
+    let partial = directory.join(".partial");
+    delete::scratch(&partial)?;
     // After a failed upload, the existing snapshot is sent again, and local snapshots continue.
     let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());
     while let Some(interval) = state.snapshots.interval() {
@@ -69,7 +72,6 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
         check_room(layout, &directory)?;
         private_dir(&directory)?;
         let path = directory.join(format!("{PREFIX}{}.db", data::timestamp()));
-        let partial = directory.join(".partial");
         if let Err(error) = snapshot::save(access, &File::create(&partial).context(writing)?).await {
             delete::scratch(&partial)?;
             return Err(error);
@@ -91,8 +93,15 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
 /// Uploads a backup of the snapshot, and returns whether that succeeded.
 async fn send(layout: &Layout, state: &State, admin: &Client, snapshot: &Path) -> Result<bool> {
     match super::s3::save(layout, state, Some(admin), super::open(snapshot)?, true).await {
-        Ok(url) => {
-            tracing::info!(url, "sent a backup");
+        Ok(uploaded) => {
+            tracing::info!(url = uploaded.url, "sent a backup");
+            match uploaded.pruning {
+                Ok(()) => delete::scratch(&pruning_failure_file(layout))?,
+                Err(error) => {
+                    tracing::warn!(%error, "delete old backups");
+                    write_private(&pruning_failure_file(layout), error.to_string().as_bytes())?;
+                }
+            }
             delete::scratch(&failure_file(layout)).map(|()| true)
         }
         Err(error) => {
@@ -109,6 +118,15 @@ fn failure_file(layout: &Layout) -> PathBuf {
 /// Returns why the last scheduled snapshot failed, if it did.
 pub fn last_failure(layout: &Layout) -> Option<String> {
     fs::read_to_string(failure_file(layout)).ok()
+}
+
+fn pruning_failure_file(layout: &Layout) -> PathBuf {
+    layout.run.join("pruning-failure")
+}
+
+/// Returns why the old backups in S3 could not be deleted after the last upload, if they could not.
+pub fn last_pruning_failure(layout: &Layout) -> Option<String> {
+    fs::read_to_string(pruning_failure_file(layout)).ok()
 }
 
 /// Fails if a snapshot would take the disk space that the datastore needs.

@@ -7,8 +7,10 @@ use crate::state::config::setting::Stage;
 use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Result};
+use std::fs::File;
 use std::io::{BufReader, Read};
-use std::path::Path;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
 
 /// Returns the settings for reaching S3, also on a machine that has only the configuration file. It sets this process's
 /// proxies.
@@ -30,7 +32,15 @@ pub fn remote_settings(layout: &Layout, config: Option<&Config>) -> Result<State
 pub struct Source<'a> {
     given: &'a Path,
     passphrase_file: Option<&'a Path>,
-    downloaded: Option<(tempfile::NamedTempFile, State)>,
+    downloaded: Option<Downloaded>,
+}
+
+/// A backup from S3, in a file without a name.
+struct Downloaded {
+    _file: File,
+    /// The path by which this process opens the file again.
+    path: PathBuf,
+    state: State,
 }
 
 impl<'a> Source<'a> {
@@ -43,7 +53,11 @@ impl<'a> Source<'a> {
     ) -> Result<Self> {
         let downloaded = given.to_str().and_then(|text| text.strip_prefix("s3:")).map(|name| {
             let state = remote_settings(layout, config)?;
-            s3::download(layout, &state, name).map(|file| (file, state))
+            s3::download(layout, &state, name).map(|file| Downloaded {
+                path: format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()).into(),
+                _file: file,
+                state,
+            })
         });
         Ok(Source {
             given,
@@ -54,7 +68,9 @@ impl<'a> Source<'a> {
 
     /// Returns the path of the file on this machine.
     pub fn path(&self) -> &Path {
-        self.downloaded.as_ref().map_or(self.given, |(file, _)| file.path())
+        self.downloaded
+            .as_ref()
+            .map_or(self.given, |downloaded| &downloaded.path)
     }
 
     /// Returns the manifest of a backup, and a reader of its snapshot.
@@ -64,7 +80,7 @@ impl<'a> Source<'a> {
             .downloaded
             .as_ref()
             .filter(|_| self.passphrase_file.is_none())
-            .and_then(|(_, state)| s3::passphrase(state).ok());
+            .and_then(|downloaded| s3::passphrase(&downloaded.state).ok());
         let plain = encryption::Decryptor::new(
             &of_settings.map_or_else(|| passphrase::read(self.passphrase_file, false), Ok)?,
             file,

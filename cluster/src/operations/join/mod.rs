@@ -45,7 +45,14 @@ pub enum Then {
 fn server_and_token(config: &Config) -> Result<(String, String)> {
     let server = config.settings.server.clone();
     server
-        .zip(config.settings.token.clone().flatten())
+        .zip(
+            config
+                .settings
+                .token
+                .clone()
+                .flatten()
+                .map(|token| token.expose().to_owned()),
+        )
         .ok_or_else(|| Failure::new("a join needs `server` and `token`, or the line of `keelson token create`"))
 }
 

@@ -39,7 +39,7 @@ pub fn split(token: &str) -> (Option<&str>, &str) {
 
 /// Fails if `token` or `agent-token` would admit more than it should.
 pub fn check(state: &State) -> Result<()> {
-    match [&state.token, &state.master.agent_token].map(|token| token.as_deref().map(|token| split(token).1)) {
+    match [&state.token, &state.master.agent_token].map(|token| token.as_ref().map(|token| split(token.expose()).1)) {
         [Some(""), _] | [_, Some("")] => Err(Failure::new("a token must not be empty")),
         [Some(all), Some(workers)] if all == workers => Err(Failure::new("agent-token must differ from token")),
         _ => Ok(()),
@@ -65,7 +65,7 @@ pub async fn publish(admin: &Client, layout: &Layout, state: &State) -> Result<(
         let ca = offered
             .insert(tokens::open_cluster(admin, layout, state).await?)
             .clone();
-        let token = tokio::task::spawn_blocking(move || Token::derive(id, split(&chosen).1, &ca))
+        let token = tokio::task::spawn_blocking(move || Token::derive(id, split(chosen.expose()).1, &ca))
             .await
             .context(|| "derive the token")??;
         set(

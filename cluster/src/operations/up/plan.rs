@@ -30,12 +30,15 @@ pub fn complete(mut state: State, config: &Config, is_service: bool) -> Result<S
             .token
             .clone()
             .unwrap_or(state.token)
-            .filter(|text| Token::parse(text).is_err());
+            .filter(|text| Token::parse(text.expose()).is_err());
     }
     settings.check_role(Stage::ControlPlane, &state)?;
     settings.store(Stage::ControlPlane, &mut state);
     state.config.clone_from(&config.file);
     state.origins.clone_from(&config.origins);
+    if !is_service {
+        crate::operations::backup::s3::remember_keys(&mut state, |name| std::env::var(name).ok());
+    }
     Ok(state)
 }
 
@@ -65,7 +68,10 @@ pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec
     check(layout, state)?;
     let mut lines = Vec::new();
     if !state.apiserver_args.is_empty() {
-        lines.push(format!("flags of the API server: {}", state.apiserver_args.join(" ")));
+        lines.push(format!(
+            "flags of the API server: {}",
+            crate::state::config::arguments::shown(&state.apiserver_args)
+        ));
     }
     if let Some(file) = &state.kubelet_config {
         lines.push(format!("configuration of the kubelet: {}", file.display()));

@@ -1,7 +1,7 @@
 //! Tests how flags and files become the state of a machine.
 
 use super::plan;
-use crate::state::config::setting::{self, OnWorker, Removal, Scope, Secret, Setting, values};
+use crate::state::config::setting::{self, OnWorker, Removal, Scope, Secrecy, Setting, values};
 use crate::state::config::{CommandLine, Config, Settings, arguments, k3s};
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
@@ -99,22 +99,21 @@ fn sample(setting: &Setting) -> (&'static str, Effect) {
         | "cluster-domain"
         | "role-label-value"
         | "write-kubeconfig-group"
-        | "etcd-s3-endpoint"
         | "etcd-s3-bucket"
         | "etcd-s3-folder"
         | "etcd-s3-region"
         | "etcd-s3-config-secret" => "sample",
         "token" | "agent-token" | "etcd-s3-access-key" | "etcd-s3-secret-key" | "etcd-s3-session-token" => PASSWORD,
-        "http-proxy" | "https-proxy" | "containerd-http-proxy" | "containerd-https-proxy" | "etcd-s3-proxy" => {
-            "http://me:password@proxy.example"
-        }
+        "http-proxy"
+        | "https-proxy"
+        | "containerd-http-proxy"
+        | "containerd-https-proxy"
+        | "etcd-s3-proxy"
+        | "etcd-s3-endpoint" => "http://me:password@proxy.example",
         "bind-address" | "node-external-ip" | "virtual-ip" | "advertise-address" => "192.0.2.9",
         "cluster-cidr" | "add-cluster-cidr" | "service-cidr" | "load-balancer-range" => "198.51.100.0/24",
-        "kubelet-arg"
-        | "kube-proxy-arg"
-        | "kube-apiserver-arg"
-        | "kube-controller-manager-arg"
-        | "kube-scheduler-arg" => "v=2",
+        "kubelet-arg" | "kube-proxy-arg" | "kube-controller-manager-arg" | "kube-scheduler-arg" => "v=2",
+        "kube-apiserver-arg" => "problems-webhook=https://hooks.example/password",
         "etcd-arg" => "max-txn-ops=200",
         "cluster-dns" => "10.96.0.11",
         "logging-format" => "json",
@@ -166,13 +165,20 @@ fn every_row_acts_as_a_flag_and_in_a_file_and_follows_its_rule_of_removal() {
         assert_eq!(with_flag.state.origins[key].source, "command line");
         assert!(with_file.state.origins[key].source.ends_with("config.yaml"), "{key}");
 
-        let hidden = setting.secret_part(&set[key]);
-        assert_eq!(
-            hidden.is_some_and(|part| part.contains(PASSWORD)),
-            value.contains(PASSWORD),
+        let hidden = setting.secret_parts(&set[key]).concat();
+        assert_eq!(hidden.contains(PASSWORD), value.contains(PASSWORD), "{key}");
+        assert!(
+            !setting.without_secrets(&set[key]).to_string().contains(PASSWORD),
             "{key}"
         );
-        if setting.secret == Secret::Yes {
+        if setting.secret != Secrecy::InFlags {
+            let stored = format!(
+                "{:?} {:?} {:?}",
+                with_file.state.node, with_file.state.master, with_file.state.token
+            );
+            assert!(!stored.contains(PASSWORD), "{key} needs the type Secret");
+        }
+        if setting.secret == Secrecy::Yes {
             assert_eq!(with_file.state.origins[key].in_files, Some(Vec::new()), "{key}");
         }
 

@@ -4,6 +4,7 @@
 use super::setting;
 use clap::{Args, Command, ValueHint};
 use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_stdx::secret;
 
 const ONE_LOG: &str = "all components share one log; see `keelson log-level` and --logging-format";
 const IN_PROCESS: &str = "the component runs inside the cluster's process";
@@ -50,6 +51,27 @@ pub fn name_of(arg: &str) -> &str {
         .map_or(arg.strip_suffix('-').unwrap_or(arg), |(name, _)| name)
 }
 
+/// Returns the part of `NAME=VALUE` that must not be shown: the credentials in a URL, and the path of a receiver of
+/// problems, which is often its only credential.
+pub fn secret_part(arg: &str) -> Option<&str> {
+    let (_, value) = arg.split_once('=')?;
+    let after_scheme = value.split_once("://").map(|(_, rest)| rest);
+    if !["problems-webhook", "problems-alertmanager"].contains(&name_of(arg)) {
+        return after_scheme.and(secret::url_credentials(value));
+    }
+    let Some(rest) = after_scheme.filter(|rest| !rest.contains('@')) else {
+        return Some(after_scheme.unwrap_or(value));
+    };
+    let path = &rest[rest.find(['/', '?'])?..];
+    Some(path.strip_prefix('/').unwrap_or(path)).filter(|path| !path.is_empty())
+}
+
+/// Returns flags as they may be shown.
+pub fn shown(args: &[String]) -> String {
+    let args: Vec<String> = args.iter().map(|arg| secret::hide(arg, secret_part(arg))).collect();
+    args.join(" ")
+}
+
 /// Parses one flag. A path becomes absolute, because the next start may be in another directory.
 pub fn parse<A: Args>(text: &str) -> Result<String, String> {
     let arg = text.trim_start_matches('-');
@@ -83,10 +105,10 @@ pub fn merge(remembered: &[String], given: &[String]) -> Vec<String> {
 
 /// Parses a whole command line.
 pub fn from_line<A: Args>(line: Vec<String>) -> Result<A, String> {
-    let matches = command::<A>().try_get_matches_from(line);
+    let matches = command::<A>().try_get_matches_from(&line);
     matches
         .and_then(|matches| A::from_arg_matches(&matches))
-        .map_err(without_usage)
+        .map_err(|error| secret::hide(&without_usage(error), line.iter().filter_map(|arg| secret_part(arg))))
 }
 
 /// Parses the flags in the setting `key`. It refuses a flag that only the standalone component supports, unless its

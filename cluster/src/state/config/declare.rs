@@ -36,7 +36,7 @@ macro_rules! settings {
                     help: concat!($($help),+).trim_start(),
                     scope: Scope::$scope,
                     mutable: $mutable,
-                    secret: Secret::$secret,
+                    secret: Secrecy::$secret,
                     removal: Removal::$removal $(($reset))?,
                     default: $default,
                     on_worker: first!($(OnWorker::$worker $(($refusal))?,)? OnWorker::DEFAULT),

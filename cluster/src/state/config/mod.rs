@@ -30,7 +30,7 @@ use clap::error::ContextKind;
 use keelson_stdx::failure::{Context, Failure, Result};
 use layer::{Entry, Layer};
 use serde::{Deserialize, Serialize};
-use setting::{Merge, OnWorker, Scope, Secret, Setting};
+use setting::{Merge, OnWorker, Scope, Secrecy, Setting};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
@@ -201,7 +201,7 @@ impl Config {
                 None => before.source,
             };
             let in_files = of_files.map(|entry| {
-                if setting.secret == Secret::Yes {
+                if setting.secret == Secrecy::Yes {
                     Vec::new()
                 } else {
                     entry.values
@@ -302,7 +302,7 @@ fn place_in_cluster(
     let of_token = settings
         .token
         .flatten()
-        .and_then(|text| Token::parse(&text).ok())
+        .and_then(|text| Token::parse(text.expose()).ok())
         .map(|token| token.role());
     // One file may serve all masters, the first one too.
     let is_own = |server: &String| {

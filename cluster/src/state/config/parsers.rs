@@ -17,6 +17,10 @@ pub fn parse_server(text: &str) -> Result<String, &'static str> {
     let authority = rest
         .unwrap_or(text)
         .trim_end_matches('/')
+        // Credentials in the URL are never sent, and would appear in messages.
+        .rsplit('@')
+        .next()
+        .unwrap_or_default()
         .parse::<http::uri::Authority>();
     match authority.map_err(|_| "use https://HOST:PORT")? {
         given if given.as_str() != given.host() => Ok(given.to_string()),

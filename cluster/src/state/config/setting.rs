@@ -5,6 +5,7 @@ use super::table::{self, Settings};
 use crate::state::State;
 use clap::Arg;
 use keelson_stdx::failure::{Failure, Result};
+use keelson_stdx::secret;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -43,11 +44,13 @@ impl Scope {
 
 /// Which part of a value must not be shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Secret {
+pub enum Secrecy {
     No,
     Yes,
     /// The value is a URL, and the credentials in it are secret.
     InUrl,
+    /// The values are a component's flags, and [`arguments::secret_part`] says what is secret in each.
+    InFlags,
 }
 
 /// What happens to a setting when it is removed from the files, or when its flag is given without a value.
@@ -123,7 +126,7 @@ pub struct Setting {
     pub scope: Scope,
     /// Whether the value can change after the first start.
     pub mutable: bool,
-    pub secret: Secret,
+    pub secret: Secrecy,
     pub removal: Removal,
     pub on_worker: OnWorker,
     /// The default, in the words of the help.
@@ -178,12 +181,31 @@ impl Setting {
         self.flag.clone().help(help).help_heading(self.scope.heading())
     }
 
-    /// Returns the part of `value` that must not be shown, if there is one.
-    pub fn secret_part<'a>(&self, value: &'a Value) -> Option<&'a str> {
+    /// Returns the part of one of this setting's texts that must not be shown, if there is one.
+    fn secret_part<'a>(&self, text: &'a str) -> Option<&'a str> {
         match self.secret {
-            Secret::No => None,
-            Secret::Yes => value.as_str(),
-            Secret::InUrl => value.as_str()?.rsplit_once('@')?.0.rsplit("://").next(),
+            Secrecy::No => None,
+            Secrecy::Yes => Some(text),
+            Secrecy::InUrl => secret::url_credentials(text),
+            Secrecy::InFlags => arguments::secret_part(text),
+        }
+    }
+
+    /// Returns the parts of `value` that must not be shown.
+    pub fn secret_parts<'a>(&self, value: &'a Value) -> Vec<&'a str> {
+        let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        items
+            .iter()
+            .filter_map(|item| self.secret_part(item.as_str()?))
+            .collect()
+    }
+
+    /// Returns `value` as it may be shown.
+    pub fn without_secrets(&self, value: &Value) -> Value {
+        match value {
+            Value::String(text) => secret::hide(text, self.secret_part(text)).into(),
+            Value::Array(items) => items.iter().map(|item| self.without_secrets(item)).collect(),
+            other => other.clone(),
         }
     }
 
@@ -197,7 +219,8 @@ impl Setting {
             Removal::Resets => (self.parse)(&self.flag, &[], settings),
             Removal::ResetsTo(default) => (self.parse)(&self.flag, &[default.to_owned()], settings),
         };
-        parsed.map_err(arguments::without_usage)
+        let secrets = texts.iter().filter_map(|text| self.secret_part(text));
+        parsed.map_err(|error| secret::hide(&arguments::without_usage(error), secrets))
     }
 }
 

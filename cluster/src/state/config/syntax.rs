@@ -4,6 +4,7 @@ use super::arguments;
 use super::setting::{Form, Merge};
 use clap::builder::{BoolValueParser, StringValueParser, TypedValueParser};
 use clap::{Arg, ArgAction, Args, Command, Error};
+use keelson_stdx::Secret;
 
 type Parser<T> = Box<dyn Fn(&Arg, &[String]) -> Result<T, Error> + Send + Sync>;
 
@@ -38,6 +39,11 @@ fn syntax<P: TypedValueParser, T: 'static>(
 /// Returns the parser that accepts any text.
 pub fn text() -> StringValueParser {
     StringValueParser::new()
+}
+
+/// Returns the parser that accepts any text as a secret.
+pub fn secret() -> impl TypedValueParser<Value = Secret> {
+    text().map(Secret::from)
 }
 
 /// One value, which the flag must have.

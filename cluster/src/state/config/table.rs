@@ -13,8 +13,8 @@ use super::parsers::{
     absolute, checked, parse_address, parse_cron, parse_label_value, parse_mode, parse_name, parse_quota, parse_san,
     parse_seconds, parse_server,
 };
-use super::setting::{Merge, OnWorker, Removal, Scope, Secret, Setting, Stage};
-use super::syntax::{Syntax, flags_of, list, optional, required, required_list, switch, text};
+use super::setting::{Merge, OnWorker, Removal, Scope, Secrecy, Setting, Stage};
+use super::syntax::{Syntax, flags_of, list, optional, required, required_list, secret, switch, text};
 use crate::state::settings::{ExtraRange, PodNetwork};
 use crate::state::{Part, Role, State};
 use clap::builder::{EnumValueParser, PathBufValueParser, PossibleValuesParser};
@@ -24,7 +24,7 @@ use keelson_process::logs::Format;
 use keelson_standalone::kube_proxy::KubeProxyArgs;
 use keelson_standalone::kubelet::{self, KubeletArgs};
 use keelson_standalone::{ApiserverArgs, ControllerManagerArgs, SchedulerArgs};
-use keelson_stdx::duration;
+use keelson_stdx::{Secret, duration};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::net::IpAddr;
@@ -49,7 +49,7 @@ settings! {
             store: by_hand;
 
         /// A secret of your choice. A control-plane node admits the machines that have it, in either role
-        token: Option<String> = optional("SECRET", text()),
+        token: Option<Secret> = optional("SECRET", secret()),
             scope: Joining, mutable: true, secret: Yes, removal: Resets, default: "none",
             store: by_hand;
     }
@@ -153,12 +153,12 @@ settings! {
             scope: Node, mutable: true, secret: No, removal: Resets, default: "the machine's own";
 
         /// Proxy for HTTP requests
-        http_proxy: Option<String> = optional("URL", text()),
+        http_proxy: Option<Secret> = optional("URL", secret()),
             scope: Node, mutable: true, secret: InUrl, removal: Resets,
             default: "$HTTP_PROXY of the command, which is remembered";
 
         /// Proxy for HTTPS requests
-        https_proxy: Option<String> = optional("URL", text()),
+        https_proxy: Option<Secret> = optional("URL", secret()),
             scope: Node, mutable: true, secret: InUrl, removal: Resets,
             default: "$HTTPS_PROXY of the command, which is remembered";
 
@@ -168,12 +168,12 @@ settings! {
             default: "$NO_PROXY of the command, which is remembered";
 
         /// Proxy for the HTTP requests of containerd only
-        containerd_http_proxy: Option<String> = optional("URL", text()),
+        containerd_http_proxy: Option<Secret> = optional("URL", secret()),
             scope: Node, mutable: true, secret: InUrl, removal: Resets,
             default: "$CONTAINERD_HTTP_PROXY of the command, which is remembered";
 
         /// Proxy for the HTTPS requests of containerd only
-        containerd_https_proxy: Option<String> = optional("URL", text()),
+        containerd_https_proxy: Option<Secret> = optional("URL", secret()),
             scope: Node, mutable: true, secret: InUrl, removal: Resets,
             default: "$CONTAINERD_HTTPS_PROXY of the command, which is remembered";
 
@@ -205,12 +205,12 @@ settings! {
 
         /// Pass a flag of `keelson kubelet`, such as cloud-provider=external. NAME- removes the flag
         kubelet_arg: Vec<String> = flags_of::<KubeletArgs>(),
-            scope: Node, mutable: true, secret: No, removal: Resets, default: "none",
+            scope: Node, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.node.kubelet_arg, flags);
 
         /// Pass a flag of `keelson kube-proxy`. NAME- removes the flag
         kube_proxy_arg: Vec<String> = flags_of::<KubeProxyArgs>(),
-            scope: Node, mutable: true, secret: No, removal: Resets, default: "none",
+            scope: Node, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.node.kube_proxy_arg, flags);
     }
 
@@ -336,7 +336,7 @@ settings! {
         /// Pass a flag of `keelson kube-apiserver`. Repeat this for more flags. Later starts remember each flag until
         /// NAME- removes it
         kube_apiserver_arg: Vec<String> = flags_of::<ApiserverArgs>(),
-            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             worker: Refused("--kube-apiserver-arg: a worker runs no API server"),
             store: |state, flags| merge_flags(&mut state.apiserver_args, flags),
             show: |state| json!(state.apiserver_args);
@@ -345,7 +345,7 @@ settings! {
     /// The other settings of a control-plane node.
     Stage::ControlPlane in (master) as MasterOptions {
         /// A secret that admits only workers. They pass it as their --token
-        agent_token: Option<String> = optional("SECRET", text()),
+        agent_token: Option<Secret> = optional("SECRET", secret()),
             scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "none";
 
         /// IP address at which pods and workers reach this API server
@@ -384,8 +384,8 @@ settings! {
             scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "--token is the passphrase";
 
         /// S3 server, as HOST[:PORT] or as a URL
-        etcd_s3_endpoint: Option<String> = optional("HOST", text()),
-            scope: ControlPlane, mutable: true, secret: No, removal: Resets,
+        etcd_s3_endpoint: Option<Secret> = optional("HOST", secret()),
+            scope: ControlPlane, mutable: true, secret: InUrl, removal: Resets,
             default: "Amazon's endpoint for the region";
 
         /// CA file that verifies the S3 server's certificate
@@ -410,19 +410,21 @@ settings! {
             scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "us-east-1";
 
         /// Access key for S3
-        etcd_s3_access_key: Option<String> = optional("SECRET", text()),
-            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "$AWS_ACCESS_KEY_ID";
+        etcd_s3_access_key: Option<Secret> = optional("SECRET", secret()),
+            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets,
+            default: "$AWS_ACCESS_KEY_ID of the command, which is remembered";
 
         /// Secret key for S3
-        etcd_s3_secret_key: Option<String> = optional("SECRET", text()),
-            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "$AWS_SECRET_ACCESS_KEY";
+        etcd_s3_secret_key: Option<Secret> = optional("SECRET", secret()),
+            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets,
+            default: "$AWS_SECRET_ACCESS_KEY of the command, which is remembered";
 
         /// Session token for temporary S3 credentials
-        etcd_s3_session_token: Option<String> = optional("SECRET", text()),
+        etcd_s3_session_token: Option<Secret> = optional("SECRET", secret()),
             scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "none";
 
-        /// Proxy for S3 requests only
-        etcd_s3_proxy: Option<String> = optional("URL", text()),
+        /// Proxy for S3 requests only, or `none` to use no proxy
+        etcd_s3_proxy: Option<Secret> = optional("URL", secret()),
             scope: ControlPlane, mutable: true, secret: InUrl, removal: Resets, default: "none";
 
         /// Timeout of one S3 request
@@ -451,18 +453,18 @@ settings! {
 
         /// Pass a flag of `keelson kube-controller-manager`. NAME- removes the flag
         kube_controller_manager_arg: Vec<String> = flags_of::<ControllerManagerArgs>(),
-            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.master.kube_controller_manager_arg, flags);
 
         /// Pass a flag of `keelson kube-scheduler`. NAME- removes the flag
         kube_scheduler_arg: Vec<String> = flags_of::<SchedulerArgs>(),
-            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.master.kube_scheduler_arg, flags);
 
         /// Pass a flag to the datastore: heartbeat-interval, election-timeout, quota-backend-bytes, max-request-bytes
         /// or max-txn-ops. NAME- removes the flag
         etcd_arg: Vec<String> = flags_of::<EtcdArgs>(),
-            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.master.etcd_arg, flags);
     }
 }
