@@ -2,13 +2,15 @@
 
 use crate::cacher::ListOptions;
 use crate::endpoints::{Api, StoreTrouble};
+use crate::flow_control::heavy::{self, Tenant};
 use crate::options::Options;
 use keelson_api_common::Attributes;
 use keelson_client::{Body, Client};
 use keelson_insight::history::Journal;
-use keelson_insight::{Cluster, GROUP, Insight, Part, RESOURCES, VERSION};
+use keelson_insight::{Account, Cluster, GROUP, Insight, Part, RESOURCES, VERSION};
 use keelson_kinds::Kind;
 use keelson_kinds::stored::Object;
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_storage::Storage;
 use std::collections::HashSet;
@@ -108,10 +110,9 @@ impl Cluster for Source {
         verdict.error.filter(|_| !is_allowed).map_or(Ok(is_allowed), Err)
     }
 
-    async fn kubelet(&self, node: &str, path: &str) -> Result<Body, String> {
+    async fn kubelet(&self, tenant: &str, node: &str, path: &str) -> Result<Body, String> {
         let streaming = self.api()?.streaming.clone();
-        // Together these connections leave half of the places to `kubectl logs` and `exec`.
-        let place = streaming.place(GROUP).map_err(|error| error.message)?;
+        let place = streaming.place(tenant).map_err(|error| error.message)?;
         Ok(crate::streaming::body::held(
             streaming.kubelet_open(node, path).await?,
             place,
@@ -141,5 +142,24 @@ impl Cluster for Source {
             )
             .measured(&api.metrics.registry, "in-process"),
         )
+    }
+}
+
+#[async_trait::async_trait]
+impl Account for Tenant {
+    fn tenant(&self) -> &str {
+        self.name()
+    }
+
+    fn charge(&self, bytes: usize) -> Result<(), ApiError> {
+        self.add_held_bytes(bytes)
+    }
+
+    fn refund(&self, bytes: usize) {
+        self.remove_held_bytes(bytes);
+    }
+
+    async fn make_room(&self, size: Size) -> Result<(), ApiError> {
+        heavy::make_room(size).await
     }
 }

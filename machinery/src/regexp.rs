@@ -11,6 +11,8 @@ use std::sync::OnceLock;
 
 /// Bytes that one compiled expression may take.
 const COMPILED_BYTES_MAX: usize = 32 << 20;
+/// The default size of the cache of a search.
+const CACHE_BYTES_MAX: usize = 2 << 20;
 
 /// Steps of work that a compilation counts as. A short expression can take milliseconds.
 const COMPILE_STEPS: usize = 4096;
@@ -50,11 +52,18 @@ impl Pattern {
 /// An expression of Go; the error is worded as Go's: ``error parsing regexp: missing closing ): `a(` ``.
 /// Groups do not capture.
 pub fn compile(text: &str) -> Result<Regex, String> {
+    compile_within(text, COMPILED_BYTES_MAX)
+}
+
+/// Compiles like [`compile`], but refuses an expression whose program is larger than `bytes_max`. Each cache of a search
+/// is no larger either.
+pub fn compile_within(text: &str, bytes_max: usize) -> Result<Regex, String> {
     let ours = translate::translate(text).map_err(|e| format!("error parsing regexp: {}: `{}`", e.what, e.part))?;
     crate::work::step(COMPILE_STEPS);
     let mut builder = regex::RegexBuilder::new(&ours);
     builder
-        .size_limit(COMPILED_BYTES_MAX)
+        .size_limit(bytes_max)
+        .dfa_size_limit(bytes_max.min(CACHE_BYTES_MAX))
         .build()
         .map_err(|wrong| match wrong {
             regex::Error::CompiledTooBig(_) => format!("error parsing regexp: expression too large: `{text}`"),

@@ -38,6 +38,8 @@ pub struct KeyValue {
     pub key: Bytes,
     pub value: Bytes,
     pub mod_revision: Revision,
+    /// The revision at which the key was created. It is 0 in a value that was not read from the store.
+    pub create_revision: Revision,
     /// Whether a write would now encrypt the value with another key.
     pub is_stale: bool,
 }

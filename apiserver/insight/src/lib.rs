@@ -1,15 +1,18 @@
-//! The read-only API group `insight.keelson.io`, and the series of kube-state-metrics.
+//! The API group `insight.keelson.io`, and the series of kube-state-metrics.
 //!
 //! It serves no socket and holds no copy of an object: the API server implements [`Cluster`], and passes requests on.
 //!
-//! Invariant: a response is computed from a `View`, which holds only what the caller may read at that moment. Nothing is
-//! computed from more and filtered afterwards, so counts, causes and order reveal nothing either.
+//! Invariants: a response is computed from a `View`, which holds only what the caller may read at that moment. Nothing is
+//! computed from more and filtered afterwards, so counts, causes and order reveal nothing either. What a request holds is charged
+//! to its tenant's [`Account`], and it spawns no task, so its work ends with its client.
 //!
 //! A crash loses the changes that wait for the [`history`], which then shows a gap.
 
+mod account;
 mod explain;
 pub mod history;
 mod logs;
+mod node_response;
 mod notify;
 mod options;
 mod problems;
@@ -21,6 +24,7 @@ mod summary;
 mod usage;
 mod view;
 
+pub use account::Account;
 pub use options::{Explainer, Options, Part};
 pub use request::{List, Request};
 pub use resources::{RESOURCES, Resource};
@@ -56,8 +60,8 @@ pub trait Cluster: Send + Sync {
     fn storage(&self) -> Arc<dyn Storage>;
     /// Fails if an authorizer has failed and none has allowed it.
     async fn allows(&self, attributes: &Attributes) -> Result<bool, String>;
-    /// The body of a successful GET from a node's kubelet.
-    async fn kubelet(&self, node: &str, path: &str) -> Result<keelson_client::Body, String>;
+    /// The body of a successful GET from a node's kubelet. The connection counts against `tenant`.
+    async fn kubelet(&self, tenant: &str, node: &str, path: &str) -> Result<keelson_client::Body, String>;
     /// What is wrong with the datastore.
     fn store_trouble(&self) -> Option<StoreTrouble>;
     /// A client with the rights of the scheduler.
@@ -94,7 +98,12 @@ impl Insight {
     }
 
     fn view(&self, request: &Request) -> View {
-        View::new(self.cluster.clone(), request.user.clone(), &request.namespace)
+        View::new(
+            self.cluster.clone(),
+            request.user.clone(),
+            request.account.clone(),
+            &request.namespace,
+        )
     }
 
     /// The items of a resource. With a name in the request, it is at least the one of that name, if that exists.
@@ -121,6 +130,15 @@ impl Insight {
         })
     }
 
+    /// Erases the stored versions of the objects that a request for `changes` selects, and returns their number.
+    pub fn erase_history<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<usize>> {
+        Box::pin(async move {
+            let journal = self.journal.as_ref();
+            let journal = journal.ok_or_else(|| ApiError::not_found(GROUP, request.resource.name.plural, ""))?;
+            history::erase(journal, &self.view(request), request).await
+        })
+    }
+
     /// Lines of logs, each a JSON document.
     pub fn log_stream<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Stream>> {
         logs::stream(self, request).boxed()
@@ -140,7 +158,8 @@ impl Insight {
             groups: vec!["system:masters".into()],
             ..UserInfo::default()
         };
-        Ok(receivers.run(View::new(self.cluster.clone(), all, "")).boxed())
+        let view = View::new(self.cluster.clone(), all, Arc::new(account::Unlimited), "");
+        Ok(receivers.run(view).boxed())
     }
 }
 

@@ -29,6 +29,8 @@ type Alerts = BTreeMap<String, Value>;
 
 struct Receiver {
     client: WebhookClient,
+    /// The part of the URL that may be shown.
+    host: String,
     is_alertmanager: bool,
     key: Vec<u8>,
 }
@@ -57,13 +59,14 @@ impl Receivers {
         let managers = options
             .alertmanagers
             .iter()
-            .map(|url| (format!("{}/api/v2/alerts", url.trim_end_matches('/')), true));
+            .map(|url| (format!("{}/api/v2/alerts", url.expose().trim_end_matches('/')), true));
         let all = managers
-            .chain(options.webhooks.iter().map(|url| (url.clone(), false)))
+            .chain(options.webhooks.iter().map(|url| (url.expose().to_owned(), false)))
             .map(|(url, is_alertmanager)| {
                 let client = WebhookClient::new(Connection::from(Config::new(&url)).with_environment_proxies())?;
                 Ok(Receiver {
                     client,
+                    host: url.split(['/', '?']).nth(2).unwrap_or_default().to_owned(),
                     is_alertmanager,
                     key: format!("{PREFIX}{}", fingerprint(&url)).into(),
                 })
@@ -144,7 +147,9 @@ impl Receivers {
                 "groupLabels": {}, "commonLabels": {}, "commonAnnotations": {},
             }),
         };
-        receiver.client.post(body.to_string().into(), RETRY).await?;
+        // The body of an error page may quote the URL.
+        let sent = receiver.client.post(body.to_string().into(), RETRY).await;
+        sent.map_err(|error| format!("{}: {}", receiver.host, error.without_response_body()))?;
         if firing != told {
             self.storage
                 .put(

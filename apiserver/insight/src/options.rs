@@ -1,6 +1,7 @@
 //! What is switched on, and its limits.
 
 use futures::future::BoxFuture;
+use keelson_stdx::Secret;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -40,9 +41,9 @@ pub struct Options {
     /// The room of the history in the datastore.
     pub history_bytes: usize,
     /// Base URLs of Alertmanagers that get the problems.
-    pub alertmanagers: Vec<String>,
-    /// URLs that get them in the form of Alertmanager's webhook.
-    pub webhooks: Vec<String>,
+    pub alertmanagers: Vec<Secret>,
+    /// URLs that get them in the form of Alertmanager's webhook. The path of such a URL is often its only credential.
+    pub webhooks: Vec<Secret>,
     /// Between two evaluations for these receivers.
     pub notify_every: Duration,
     pub explainer: Option<Explainer>,

@@ -1,23 +1,25 @@
 //! A request's parameters, and the list that it gets.
 
-use crate::{Resource, Result};
+use crate::{Account, Resource, Result};
 use jiff::Timestamp;
 use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 /// Items in one response of a resource that has pages.
 const PAGE_MAX: usize = 500;
 
-/// An authorized GET.
+/// An authorized request.
 pub struct Request {
     pub resource: &'static Resource,
     /// Of the one item that is wanted, or empty.
     pub name: String,
     pub(crate) namespace: String,
     pub(crate) user: UserInfo,
+    pub(crate) account: Arc<dyn Account>,
     pub(crate) labels: Selector,
     parameters: HashMap<String, String>,
 }
@@ -58,6 +60,7 @@ impl Request {
         resource: &'static Resource,
         info: &RequestInfo,
         user: UserInfo,
+        account: Arc<dyn Account>,
         (labels, fields): (Selector, FieldSelector),
     ) -> Result<Request> {
         let mut parameters = HashMap::from_iter(info.query.0.iter().rev().cloned());
@@ -84,6 +87,7 @@ impl Request {
             name: info.name.clone(),
             namespace: info.namespace.clone(),
             user,
+            account,
             labels,
             parameters,
         })

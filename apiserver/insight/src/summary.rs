@@ -61,10 +61,10 @@ pub async fn list(view: &View, request: &Request) -> Result<List> {
         }
     }
     let sorted = BTreeMap::from_iter(groups).into_iter();
-    Ok(sorted.map(|((namespace, key), Counts { ready, phases })| {
+    sorted.map(|((namespace, key), Counts { ready, phases })| {
         let fields = json!({"by": by, "key": key, "count": phases.values().sum::<usize>(), "ready": ready, "phases": phases});
-        item(namespace, &fingerprint(&key), fields)
-    }).collect())
+        view.keep(item(namespace, &fingerprint(&key), fields))
+    }).collect()
 }
 
 async fn kinds(view: &View, request: &Request) -> Result<List> {

@@ -1,18 +1,19 @@
 //! CPU and memory over the last hour. The nodes keep the samples, and are asked for those of one page.
 
+use crate::node_response::{NODE_TIMEOUT, NodeError, NodeResponse};
 use crate::request::item;
-use crate::view::{self, View, built_in, condition};
+use crate::view::{self, View, built_in};
 use crate::{List, Request, Result};
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
+use jiff::Timestamp;
 use keelson_kinds::stored::Object;
+use keelson_machinery::tree::text;
 use keelson_reports::{Sample, USAGE_PATH, Usage};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 const NODES_AT_ONCE: usize = 32;
-const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 const REPORT_BYTES_MAX: usize = 8 << 20;
 /// What a node may give for one series.
 const SAMPLES_MAX: usize = 256;
@@ -54,69 +55,60 @@ async fn page(view: &View, request: &Request, plural: &str, query: &str) -> Resu
         };
         by_node.entry(node.into()).or_default().push(object);
     }
-    // A node is believed only about itself and its own pods.
     let read = |(node, objects): (String, Vec<Arc<Object>>)| async move {
-        let usage = report(view, &node, query).await.inspect_err(|error| {
-            tracing::debug!(node, error, "read the usage of a node");
-            view.warn(format!("node {node} does not report its usage"));
-        });
-        let usage = usage.unwrap_or_default();
-        let samples = |object| {
-            if is_pods {
-                usage.pods.get(&key(object))
-            } else {
-                Some(&usage.node)
+        match report(view, &node, query).await {
+            Ok(usage) => items(view, &usage, &objects, is_pods),
+            Err(NodeError::Refused(error)) => Err(error),
+            Err(NodeError::Failed(error)) => {
+                tracing::debug!(node, error, "read the usage of a node");
+                view.warn(format!("node {node} does not report its usage"));
+                Ok(Vec::new())
             }
-        };
-        Vec::from_iter(
-            objects
-                .iter()
-                .filter_map(|object| Some((key(object), series(object, samples(object)?)?))),
-        )
+        }
     };
-    let items = futures::stream::iter(by_node)
-        .map(read)
-        .buffer_unordered(NODES_AT_ONCE)
-        .concat()
-        .await;
+    let reports = futures::stream::iter(by_node).map(read).buffer_unordered(NODES_AT_ONCE);
+    let items = reports.try_concat().await?;
     Ok(List {
         continue_token,
         ..BTreeMap::from_iter(items).into_values().collect()
     })
 }
 
-/// Opens a response of a kubelet. One that has stopped reporting is not waited for.
-pub async fn call(view: &View, node: &str, path: &str) -> Result<keelson_client::Body, String> {
-    let kind = built_in("nodes").map_err(|error| error.message)?;
-    let found = view
-        .unchecked()
-        .objects(kind, "", node)
-        .await
-        .map_err(|error| error.message)?
-        .pop();
-    if found.is_none_or(|node| {
-        !node.digest.is_well
-            && node
-                .tree(kind)
-                .is_ok_and(|node| condition(&node, "Ready")["status"] == "Unknown")
-    }) {
-        return Err("it has stopped reporting".into());
+/// Returns the items of the objects that are on one node, each with its key. A node is believed about no others.
+fn items(view: &View, usage: &Usage, objects: &[Arc<Object>], is_pods: bool) -> Result<Vec<(String, Value)>> {
+    let mut items = Vec::new();
+    for object in objects {
+        let samples = if is_pods {
+            pod_samples(usage, object)?
+        } else {
+            &usage.node
+        };
+        if let Some(item) = series(object, samples) {
+            items.push((key(object), view.keep(item)?));
+        }
     }
-    tokio::time::timeout(NODE_TIMEOUT, view.unchecked().kubelet(node, path))
-        .await
-        .map_err(|error| error.to_string())?
+    Ok(items)
 }
 
-async fn report(view: &View, node: &str, query: &str) -> Result<Usage, keelson_client::transport::BoxError> {
-    let mut lines = keelson_client::Lines::bounded(
-        call(view, node, &format!("{USAGE_PATH}?{query}")).await?,
-        REPORT_BYTES_MAX,
-    );
-    Ok(serde_json::from_slice(
-        &tokio::time::timeout(NODE_TIMEOUT, lines.next())
-            .await??
-            .unwrap_or_default(),
-    )?)
+/// Returns the samples of a pod, without those of an earlier pod of its name.
+fn pod_samples<'a>(usage: &'a Usage, pod: &Object) -> Result<&'a [Sample]> {
+    let samples = usage.pods.get(&key(pod)).map_or(&[][..], Vec::as_slice);
+    if let Some(uid) = usage.uids.get(&key(pod)) {
+        return Ok(if *uid == view::uid_on_node(pod)? { samples } else { &[] });
+    }
+    // A node of an earlier release keeps its samples by name.
+    let tree = pod.tree(built_in("pods")?)?;
+    let created = text(&tree["metadata"]["creationTimestamp"]).parse::<Timestamp>();
+    let created = created.unwrap_or(Timestamp::MAX).as_second();
+    Ok(&samples[samples.partition_point(|(time, ..)| i64::from(*time) <= created)..])
+}
+
+async fn report(view: &View, node: &str, query: &str) -> Result<Usage, NodeError> {
+    let path = format!("{USAGE_PATH}?{query}");
+    let mut response = NodeResponse::open(view, node, &path, REPORT_BYTES_MAX).await?;
+    let document = tokio::time::timeout(NODE_TIMEOUT, response.next_line()).await;
+    let document = document.map_err(NodeError::failed)??;
+    serde_json::from_slice(&document.unwrap_or_default()).map_err(NodeError::failed)
 }
 
 fn series(object: &Object, samples: &[Sample]) -> Option<Value> {

@@ -1,13 +1,16 @@
 //! The cluster as one user may read it now. This is the one place that asks the authorizers.
 
-use crate::{Cluster, Request, Result};
+use crate::account::Charge;
+use crate::{Account, Cluster, Request, Result};
 use jiff::Timestamp;
 use keelson_api_common::{Attributes, UserInfo};
 use keelson_kinds::Kind;
 use keelson_kinds::stored::{Object, digest, keys};
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
 use keelson_machinery::work;
+use keelson_storage::Revision;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::borrow::Cow;
@@ -15,11 +18,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 const WARNINGS_MAX: usize = 20;
+/// The number of Events in one read from the store. Each may have a megabyte.
+const EVENTS_PER_READ: u64 = 8;
+/// The size at which [`View::events`] stops reading.
+const EVENTS_BYTES_MAX: usize = 2 << 20;
 
 /// It remembers decisions, so it must not outlive a request.
 pub struct View {
     cluster: Arc<dyn Cluster>,
     user: UserInfo,
+    pub account: Arc<dyn Account>,
+    /// The charge for the items of the response.
+    kept: Mutex<Charge>,
     /// The scope of the request; empty for all namespaces.
     pub namespace: String,
     decisions: Mutex<HashMap<[String; 5], bool>>,
@@ -73,6 +83,22 @@ pub fn node_name(pod: &Object) -> &str {
     pod.indexed.as_deref().unwrap_or_default()
 }
 
+/// Returns the uid by which its node knows a pod. That of a static pod differs from that of its mirror pod.
+pub fn uid_on_node(pod: &Object) -> Result<String> {
+    if controller(pod).is_some_and(|(kind, _)| kind == "Node")
+        && let Some(uid) = static_pod_uid(&pod.tree(built_in("pods")?)?)
+    {
+        return Ok(uid);
+    }
+    Ok(pod.meta.uid.clone())
+}
+
+/// Returns the uid of the static pod that a mirror pod stands for.
+pub fn static_pod_uid(pod: &Value) -> Option<String> {
+    let uid = pod["metadata"]["annotations"]["kubernetes.io/config.mirror"].as_str()?;
+    Some(crate::excerpt(uid, 256))
+}
+
 /// The condition of this type, or `null`.
 pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
     let all = keelson_machinery::tree::items(&object["status"]["conditions"]);
@@ -82,10 +108,12 @@ pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
 }
 
 impl View {
-    pub fn new(cluster: Arc<dyn Cluster>, user: UserInfo, namespace: &str) -> View {
+    pub fn new(cluster: Arc<dyn Cluster>, user: UserInfo, account: Arc<dyn Account>, namespace: &str) -> View {
         View {
             cluster,
             user,
+            kept: Mutex::new(Charge::new(account.clone())),
+            account,
             namespace: namespace.into(),
             decisions: Mutex::default(),
             warnings: Mutex::default(),
@@ -94,7 +122,23 @@ impl View {
 
     /// The same user and scope, with no decision remembered.
     pub fn renewed(&self) -> View {
-        View::new(self.cluster.clone(), self.user.clone(), &self.namespace)
+        View::new(
+            self.cluster.clone(),
+            self.user.clone(),
+            self.account.clone(),
+            &self.namespace,
+        )
+    }
+
+    /// Returns a new charge to the request's tenant, of no bytes.
+    pub fn charge(&self) -> Charge {
+        Charge::new(self.account.clone())
+    }
+
+    /// Charges an item of the response until the request ends.
+    pub fn keep(&self, item: Value) -> Result<Value> {
+        self.kept.lock().add(Size::of(&item).memory_bytes())?;
+        Ok(item)
     }
 
     /// The whole cluster, for a caller that has checked another right than that to list.
@@ -143,14 +187,23 @@ impl View {
 
     /// Fails with 403 unless the user may get this object of the core group, in the request's namespace.
     pub async fn require_get(&self, resource: &str, name: &str) -> Result<()> {
-        if self.may("get", "", resource, &self.namespace, name).await {
+        self.require("get", "", resource, &self.namespace, name).await
+    }
+
+    /// Fails with 403 unless the user has this right.
+    pub async fn require(&self, verb: &str, group: &str, resource: &str, namespace: &str, name: &str) -> Result<()> {
+        if self.may(verb, group, resource, namespace, name).await {
             return Ok(());
         }
+        let scope = match namespace {
+            "" => "at the cluster scope".to_owned(),
+            namespace => format!("in the namespace {namespace:?}"),
+        };
         let why = format!(
-            "User {:?} cannot get resource {resource:?} in API group \"\" in the namespace {:?}",
-            self.user.name, self.namespace
+            "User {:?} cannot {verb} resource {resource:?} in API group {group:?} {scope}",
+            self.user.name
         );
-        Err(ApiError::forbidden("", resource, name, &why))
+        Err(ApiError::forbidden(group, resource, name, &why))
     }
 
     /// An empty namespace stands for all.
@@ -223,8 +276,8 @@ impl View {
         Ok(Some(self.cluster.objects(kind, namespace, name).await?.pop()))
     }
 
-    /// Up to `limit` Events whose names begin so, from the key after `last`. They are read from the store: a cache of
-    /// them would be larger than all others.
+    /// Up to `limit` Events whose names begin so, from the key after `last`, or fewer if they are large. They are read
+    /// from the store: a cache of them would be larger than all others.
     pub async fn events(
         &self,
         namespace: &str,
@@ -237,16 +290,40 @@ impl View {
         }
         let kind = built_in("events")?;
         let prefix = (keys::list_prefix(kind, namespace) + name_prefix).into_bytes();
-        let start = last.map_or(prefix.clone(), |last| [&last.key[..], &[0]].concat());
-        let page = self
-            .cluster
-            .storage()
-            .list(&start, &keys::prefix_end(&prefix), limit, 0)
-            .await?;
-        Ok(page.items.iter().map(|kv| Object::load(kind, kv, "")).collect())
+        let end = keys::prefix_end(&prefix);
+        let mut events: Vec<Object> = Vec::new();
+        let mut bytes = 0;
+        while (events.len() as u64) < limit && bytes < EVENTS_BYTES_MAX {
+            let previous = events.last().or(last);
+            let start = previous.map_or(prefix.clone(), |previous| [&previous.key[..], &[0]].concat());
+            let count = EVENTS_PER_READ.min(limit - events.len() as u64);
+            let page = self.cluster.storage().list(&start, &end, count, 0).await?;
+            bytes += page.items.iter().map(|kv| kv.value.len()).sum::<usize>();
+            events.extend(page.items.iter().map(|kv| Object::load(kind, kv, "")));
+            if (page.items.len() as u64) < count {
+                break;
+            }
+        }
+        Ok(events)
     }
 
-    /// When a namespace was created. What came before was another owner's.
+    /// Returns an object as the store has it now, and the revision that created it. It checks no right.
+    ///
+    /// A cache could still have an earlier object of that name.
+    pub async fn current(&self, kind: &Kind, namespace: &str, name: &str) -> Result<Option<(Object, Revision)>> {
+        let key = keys::object(kind, namespace, name);
+        let (found, _) = self.cluster.storage().get(key.as_bytes()).await?;
+        Ok(found.map(|kv| (Object::load(kind, &kv, ""), kv.create_revision)))
+    }
+
+    /// Returns the first revision that a right to an object of this name covers. What came before belongs to an earlier
+    /// object of that name, and possibly to another owner. If there is no such object, the right covers nothing.
+    pub async fn first_revision(&self, kind: &Kind, namespace: &str, name: &str) -> Result<Revision> {
+        let current = self.current(kind, namespace, name).await?;
+        Ok(current.map_or(Revision::MAX, |(_, created)| created))
+    }
+
+    /// Returns when a namespace was created, in whole seconds. [`View::first_revision`] is the exact boundary.
     pub async fn beginning(&self, namespace: &str) -> Result<Timestamp> {
         let kind = built_in("namespaces")?;
         let found = self

@@ -1,9 +1,11 @@
-//! GET and LIST in the group `insight.keelson.io`, in every form that a client may ask for.
+//! Serves the group `insight.keelson.io`, in every form that a client may ask for.
 
 use super::negotiate::{self, Accept, Form, Include};
 use super::{Api, list, respond, route, websocket};
+use crate::flow_control::heavy::{self, Tenant};
 use futures::StreamExt;
 use http::{Request, Response};
+use http_body_util::{BodyExt, Limited};
 use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::Body;
 use keelson_insight::{GROUP, List, RESOURCES, Resource, VERSION};
@@ -11,9 +13,17 @@ use keelson_machinery::meta;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
-/// What a request counts against its tenant's memory. So it is heavy, and few of them run at once.
+/// The room that every request waits for. So it is heavy, and few of them run at once. What it holds beyond that is
+/// charged as it grows.
 const ROOM_BYTES: usize = 2 << 20;
+
+/// Returns whether a request erases versions in the history. Discovery does not list its verb, so that neither the
+/// deletion of a namespace nor `kubectl delete` sends it.
+pub fn is_erasure(info: &RequestInfo) -> bool {
+    info.group == GROUP && info.resource == "changes" && info.verb == "deletecollection" && !info.is_below_watch
+}
 
 pub async fn serve(
     api: &Api,
@@ -23,22 +33,36 @@ pub async fn serve(
 ) -> Result<Response<Body>, ApiError> {
     let resource = RESOURCES.iter().find(|resource| resource.name.plural == info.resource);
     let (insight, resource) = api.insight.get().zip(resource).ok_or_else(route::no_route)?;
-    let (mut head, tenant) = (
-        request.into_parts().0,
-        crate::flow_control::heavy::tenant(&user.name).to_owned(),
-    );
-    let request = keelson_insight::Request::new(resource, info, user, list::selectors(info)?)?;
-    crate::flow_control::heavy::make_room(Size {
+    let (mut head, body) = request.into_parts();
+    let tenant = Tenant::current().ok_or_else(|| ApiError::internal("a request has no tenant"))?;
+    let account = Arc::new(tenant.clone());
+    let request = keelson_insight::Request::new(resource, info, user, account, list::selectors(info)?)?;
+    heavy::make_room(Size {
         text_bytes: ROOM_BYTES,
         ..Size::default()
     })
     .await?;
+    // A tenant that leaves its responses unread gets no further ones.
+    tenant.add_held_bytes(0)?;
+    if is_erasure(info) {
+        // DeleteOptions could ask for a dry run, which must not be overlooked.
+        let nothing: Body = BodyExt::boxed(Limited::new(body, 0));
+        let refusal = |_| ApiError::bad_request("an erasure has no body: give its options in the query");
+        nothing.collect().await.map_err(refusal)?;
+        let count = insight.erase_history(&request).await?;
+        let status =
+            json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "erased": count});
+        return respond::value(200, &status, negotiate::accept_of(&head.headers, false)?.encoding);
+    }
     if info.subresource == "log" {
-        let (place, draining) = (api.streaming.place(&tenant)?, api.registry.draining.clone());
-        let lines = insight.log_stream(&request).await?.take_until(async move {
-            draining.cancelled().await;
-            drop(place);
-        });
+        let place = api.streaming.place(tenant.name())?;
+        let draining = api.registry.draining.clone();
+        let lines = tenant
+            .run_body(insight.log_stream(&request).await?)
+            .take_until(async move {
+                draining.cancelled().await;
+                drop(place);
+            });
         let response = respond::stream("application/x-ndjson", lines.boxed());
         return match websocket::is_asked(&head.headers) {
             true => websocket::carry(&head.headers, head.extensions.remove(), response),

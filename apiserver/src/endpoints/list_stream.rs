@@ -159,6 +159,7 @@ mod tests {
             key: "a".into(),
             value: value.into(),
             mod_revision: revision,
+            create_revision: 0,
             is_stale: false,
         };
         let mut object = Object::load(kind, &kv, "");

@@ -66,6 +66,7 @@ impl Registry {
             key: object.key.clone(),
             value: object.value.unpack(),
             mod_revision: object.revision,
+            create_revision: 0,
             is_stale: false,
         })
     }

@@ -148,6 +148,7 @@ fn key_value(kv: mvccpb::KeyValue) -> KeyValue {
         key: kv.key,
         value: kv.value,
         mod_revision: unsigned(kv.mod_revision),
+        create_revision: unsigned(kv.create_revision),
         is_stale: false,
     }
 }

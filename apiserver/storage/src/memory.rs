@@ -57,6 +57,7 @@ impl State {
             key: key.clone(),
             value,
             mod_revision: self.revision + 1,
+            create_revision: map.get(&key).map_or(self.revision + 1, |(kv, _)| kv.create_revision),
             is_stale: false,
         };
         let (prev, version) = map.get(&key).map_or((None, 0), |(kv, v)| (Some(kv.clone()), *v));

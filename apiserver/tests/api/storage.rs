@@ -74,6 +74,7 @@ async fn guards(s: &dyn Storage) {
             key: Bytes::from_static(key),
             value: value("2"),
             mod_revision: r2,
+            create_revision: r1,
             is_stale: false
         }
     );
@@ -127,6 +128,7 @@ async fn watches(s: &dyn Storage) {
         key: Bytes::from_static(key),
         value: value(text),
         mod_revision,
+        create_revision: r1,
         is_stale: false,
     };
     assert_eq!(

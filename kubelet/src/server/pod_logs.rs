@@ -8,7 +8,7 @@ use crate::pod::PodExt;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use keelson_client::Body;
-use keelson_reports::logs::{Filter, Record, Tail};
+use keelson_reports::logs::{Filter, Query, Record, Tail};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -28,7 +28,9 @@ impl Queries {
     fn begin(&self, namespace: &str) -> Result<Arc<str>, Refusal> {
         let (mut all, place) = (self.0.lock(), Arc::<str>::from(namespace));
         all.retain(|other| Arc::strong_count(other) > 1);
-        if all.len() >= QUERIES_MAX || all.iter().filter(|other| **other == place).count() >= NAMESPACE_QUERIES_MAX {
+        // No namespace gets more queries than stay free for the others.
+        let limit = NAMESPACE_QUERIES_MAX.min(QUERIES_MAX - all.len());
+        if all.iter().filter(|other| **other == place).count() >= limit {
             return Err(Refusal::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 "too many queries of logs at once",
@@ -40,9 +42,8 @@ impl Queries {
 }
 
 pub fn serve(state: &Arc<State>, query: &str) -> Result<Response<Body>, Refusal> {
-    let query = serde_urlencoded::from_str(query).map_err(|error| error.to_string());
-    let filter = query.and_then(Filter::new).map_err(Refusal::bad_request)?;
-    let place = state.log_queries.begin(&filter.query.namespace)?;
+    let query: Query = serde_urlencoded::from_str(query).map_err(|error| Refusal::bad_request(error.to_string()))?;
+    let place = state.log_queries.begin(&query.namespace)?;
     let roots = [
         state.agent.options.pod_logs_dir.clone(),
         state.agent.log_archive.root.clone(),
@@ -51,7 +52,15 @@ pub fn serve(state: &Arc<State>, query: &str) -> Result<Response<Body>, Refusal>
     let run = move || {
         // On Linux it concerns this thread alone, and a failure costs only fairness.
         let _ = rustix::process::nice(NICENESS);
-        send_all(&state, Gatherer::new(filter, roots), &sender);
+        // Compiling a pattern is too costly for the shared threads.
+        match Filter::new(query) {
+            Ok(filter) => send_all(&state, Gatherer::new(filter, roots), &sender),
+            Err(warning) => {
+                let line = format!("{}\n", serde_json::json!(Record::Warning { warning }));
+                // It fails only if the client has gone.
+                let _ = sender.blocking_send(Ok(line.into()));
+            }
+        }
         drop(place);
     };
     std::thread::Builder::new()

@@ -72,8 +72,20 @@ fn sample(agent: &Agent, earlier: &Readings) -> Readings {
     } else {
         std::mem::take(&mut usage.pods)
     };
+    let uids_before = usage.uids.clone();
+    if !pods.is_empty() {
+        usage.uids.clear();
+    }
     for pod in pods {
         let key = format!("{}/{}", pod.namespace(), pod.name());
+        // While an earlier pod of the same name is still ending, the first of the two is sampled.
+        if usage.uids.contains_key(&key) {
+            continue;
+        }
+        usage.uids.insert(key.clone(), pod.uid().to_owned());
+        if uids_before.get(&key).is_some_and(|uid| uid != pod.uid()) {
+            before.remove(&key);
+        }
         let samples = usage
             .pods
             .entry(key.clone())
@@ -126,8 +138,10 @@ pub fn select(agent: &Agent, only_node: bool, namespace: Option<&str>, pod: Opti
             .all(|(part, wanted)| wanted.is_none_or(|wanted| wanted == part))
     };
     let pods = usage.pods.iter().filter(|(key, _)| !only_node && is_wanted(key));
+    let uids = usage.uids.iter().filter(|(key, _)| !only_node && is_wanted(key));
     Usage {
         node: usage.node.clone(),
+        uids: uids.map(|(key, uid)| (key.clone(), uid.clone())).collect(),
         pods: pods.map(|(key, samples)| (key.clone(), samples.clone())).collect(),
     }
 }

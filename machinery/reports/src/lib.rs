@@ -21,6 +21,9 @@ pub struct Usage {
     pub node: Vec<Sample>,
     /// By `NAMESPACE/NAME`.
     pub pods: BTreeMap<String, Vec<Sample>>,
+    /// The uid of each of these pods. A node of an earlier release sends none.
+    #[serde(default)]
+    pub uids: BTreeMap<String, String>,
 }
 
 /// Trouble that only the node can see. Pods stand by uid and volumes by position, since a Node has other readers than a pod.

@@ -23,6 +23,8 @@ pub const LINE_BYTES_MAX: usize = 64 << 10;
 /// What a [`Tail`] holds.
 pub const TAIL_BYTES_MAX: usize = 8 << 20;
 const PATTERN_BYTES_MAX: usize = 1024;
+/// The largest compiled pattern. Every node keeps it for as long as the query lasts.
+const COMPILED_PATTERN_BYTES_MAX: usize = 256 << 10;
 
 /// Which lines are wanted. An empty field selects all.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -80,7 +82,8 @@ impl Filter {
         if query.grep.len() > PATTERN_BYTES_MAX {
             return Err(format!("grep: limit is {PATTERN_BYTES_MAX} bytes"));
         }
-        let pattern = (!query.grep.is_empty()).then(|| keelson_machinery::regexp::compile(&query.grep));
+        let compile = || keelson_machinery::regexp::compile_within(&query.grep, COMPILED_PATTERN_BYTES_MAX);
+        let pattern = (!query.grep.is_empty()).then(compile);
         Ok(Filter {
             selector: Selector::parse(&query.label_selector)?,
             pattern: pattern.transpose()?,
@@ -88,17 +91,22 @@ impl Filter {
         })
     }
 
+    /// Frees the compiled pattern, for a caller that only selects pods.
+    pub fn without_pattern(self) -> Filter {
+        Filter { pattern: None, ..self }
+    }
+
     /// Whether it selects a pod of its namespace.
     pub fn selects(&self, pod: &PodFacts) -> bool {
         let owner = pod.owner.as_ref().map(|(kind, name)| (&**kind, &**name));
         let hash = pod.labels.get("pod-template-hash").map(String::as_str);
-        let names = [
-            Some(("Pod", &*pod.name)),
-            owner,
-            owner.map(|owner| workload(owner, hash)),
-        ];
-        (self.query.kind.is_empty() || names.contains(&Some((&self.query.kind, &self.query.name))))
-            && self.selector.matches_map(Some(&pod.labels))
+        let is_named = match self.query.kind.as_str() {
+            "" => true,
+            // A pod may own others, and the right to its log does not extend to theirs.
+            "Pod" => pod.name == self.query.name,
+            kind => [owner, owner.map(|owner| workload(owner, hash))].contains(&Some((kind, &self.query.name))),
+        };
+        is_named && self.selector.matches_map(Some(&pod.labels))
     }
 
     /// Whether it takes a line of such a pod.
@@ -113,6 +121,9 @@ impl Filter {
 pub struct Line {
     pub time: Timestamp,
     pub pod: String,
+    /// The uid of the pod. Only a node sends it, and one of an earlier release does not.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub uid: String,
     pub container: String,
     /// Set by the API server.
     #[serde(default)]
@@ -123,13 +134,21 @@ pub struct Line {
 }
 
 impl Line {
-    /// About the memory that it takes.
+    /// Returns about the memory that it takes, also as JSON, in which a control character has six bytes.
     pub fn size_bytes(&self) -> usize {
         size_of::<Line>()
-            + [&self.pod, &self.container, &self.node, &self.stream, &self.message]
-                .map(String::len)
-                .iter()
-                .sum::<usize>()
+            + 5 * self.message.bytes().filter(|byte| *byte < b' ').count()
+            + [
+                &self.pod,
+                &self.uid,
+                &self.container,
+                &self.node,
+                &self.stream,
+                &self.message,
+            ]
+            .map(String::len)
+            .iter()
+            .sum::<usize>()
     }
 }
 
@@ -167,6 +186,11 @@ impl Tail {
         }
     }
 
+    /// Returns the memory that its lines take.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// The lines, after a warning if there was no room for all.
     pub fn into_records(self) -> impl Iterator<Item = Record> {
         let warning = format!("a tail holds at most {} MiB: ask by time instead", TAIL_BYTES_MAX >> 20);
@@ -174,5 +198,39 @@ impl Tail {
             .then_some(Record::Warning { warning })
             .into_iter()
             .chain(self.lines.into_iter().map(Record::Line))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kind_pod_selects_no_pod_that_the_named_one_owns() {
+        let query = Query {
+            kind: "Pod".into(),
+            name: "driver".into(),
+            ..Query::default()
+        };
+        let filter = Filter::new(query).unwrap();
+        let pod = |name: &str| PodFacts {
+            name: name.into(),
+            owner: Some(("Pod".into(), "driver".into())),
+            ..PodFacts::default()
+        };
+        assert!(filter.selects(&pod("driver")) && !filter.selects(&pod("executor")));
+    }
+
+    #[test]
+    fn usual_patterns_fit_and_large_ones_do_not() {
+        let fits = |grep: &str| {
+            Filter::new(Query {
+                grep: grep.into(),
+                ..Query::default()
+            })
+            .is_ok()
+        };
+        assert!(fits(r"(?i)error|warn(ing)?\s+\d{1,10}") && fits(r"\pL+ \pL+") && fits(r"id=[0-9a-f]{64}.{0,100}done"));
+        assert!(!fits(r"\pL{600}"));
     }
 }

@@ -1,9 +1,12 @@
 //! The stored form of a batch of entries. Versions of an object differ little, so compression leaves their differences.
 
 use super::entry::{Entry, Whole};
+use super::shares::Owner;
 use bytes::Bytes;
 use prost::Message;
+use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use zstd::bulk::Compressor;
 
 /// A block is cut after so much content.
@@ -22,6 +25,27 @@ pub struct Block {
     index: Bytes,
     #[prost(bytes = "bytes", tag = 2)]
     pub content: Bytes,
+    /// A summary of the index, so that a trim need not read that. Earlier releases did not store it.
+    #[prost(bytes = "bytes", tag = 3)]
+    weights: Bytes,
+}
+
+/// The size of each owner's entries in a block, before compression.
+#[derive(Message)]
+struct Weights {
+    #[prost(btree_map = "fixed64, uint64", tag = 1)]
+    by_owner: BTreeMap<Owner, u64>,
+}
+
+impl Weights {
+    fn from_entries<'a>(entries: impl Iterator<Item = &'a Entry>) -> Weights {
+        let mut by_owner = BTreeMap::new();
+        for entry in entries {
+            let bytes = entry.encoded_len() as u64 + u64::from(entry.before_len) + u64::from(entry.after_len);
+            *by_owner.entry(entry.owner()).or_default() += bytes;
+        }
+        Weights { by_owner }
+    }
 }
 
 #[derive(Message)]
@@ -45,15 +69,13 @@ pub fn encode(entries: &mut [Whole], bytes_max: usize, blocks: &mut Vec<([i64; 2
             after_len: after.len() as u32,
             ..entry.clone()
         };
+        let index = Index {
+            entries: entries.iter().map(entry).collect(),
+        };
+        let weights = Weights::from_entries(index.entries.iter());
         let block = Block {
-            index: zstd
-                .compress(
-                    &Index {
-                        entries: entries.iter().map(entry).collect(),
-                    }
-                    .encode_to_vec(),
-                )?
-                .into(),
+            index: zstd.compress(&index.encode_to_vec())?.into(),
+            weights: zstd.compress(&weights.encode_to_vec())?.into(),
             content: zstd
                 .compress(&Vec::from_iter(parts().map(|part| &part[..])).concat())?
                 .into(),
@@ -87,7 +109,54 @@ pub fn unpack(part: &[u8]) -> io::Result<Bytes> {
     Ok(zstd::bulk::decompress(part, (size as usize).min(UNPACKED_BYTES_MAX))?.into())
 }
 
+/// Returns a stored block with the entries for which `keep` is true, which may also change them. It is `None` if no entry
+/// is left.
+pub fn rewrite(stored: Bytes, keep: impl FnMut(&mut Whole) -> bool) -> io::Result<Option<Bytes>> {
+    let block = Block::decode(stored)?;
+    let content = unpack(&block.content)?;
+    let part = |range| {
+        content
+            .get(range)
+            .map(|bytes| content.slice_ref(bytes))
+            .unwrap_or_default()
+    };
+    let mut entries = Vec::new();
+    for (entry, offset) in block.entries()? {
+        let versions = entry.content_ranges(offset).map(part);
+        entries.push((entry, versions));
+    }
+    entries.retain_mut(keep);
+    // What has been one block stays one.
+    let mut blocks = Vec::new();
+    encode(&mut entries, usize::MAX, &mut blocks)?;
+    Ok(blocks.pop().map(|(_, block)| block))
+}
+
+impl Entry {
+    /// Returns where the object before and after it are in the content of its block, given its offset there.
+    pub fn content_ranges(&self, offset: usize) -> [Range<usize>; 2] {
+        let middle = offset + self.before_len as usize;
+        [offset..middle, middle..middle + self.after_len as usize]
+    }
+}
+
 impl Block {
+    /// Divides the room that the block takes among the owners of its entries.
+    pub fn shares(&self, size_bytes: usize) -> io::Result<Vec<(Owner, usize)>> {
+        let weights = if self.weights.is_empty() {
+            Weights::from_entries(self.entries()?.iter().map(|(entry, _)| entry))
+        } else {
+            Weights::decode(unpack(&self.weights)?)?
+        };
+        let total: u128 = weights.by_owner.values().copied().map(u128::from).sum();
+        let share = |weight: u64| (u128::from(weight) * size_bytes as u128).div_ceil(total.max(1)) as usize;
+        Ok(weights
+            .by_owner
+            .iter()
+            .map(|(owner, weight)| (*owner, share(*weight)))
+            .collect())
+    }
+
     /// The entries, oldest first, each with its offset in the unpacked content.
     pub fn entries(&self) -> io::Result<Vec<(Entry, usize)>> {
         let entries = Index::decode(unpack(&self.index)?)?.entries.into_iter();

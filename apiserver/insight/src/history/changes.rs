@@ -3,22 +3,28 @@
 use super::block::{self, Block};
 use super::entry::{CLASSES, EVENT, Entry};
 use super::rings::{RINGS, Ring};
-use super::{Journal, differences};
+use super::{Journal, differences, shares};
+use crate::account::Charge;
 use crate::request::item;
-use crate::view::View;
+use crate::view::{View, built_in};
 use crate::{List, Request, Result, excerpt};
 use bytes::Bytes;
 use jiff::Timestamp;
 use keelson_kinds::stored;
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
 use keelson_machinery::{codec, meta, time, work};
+use keelson_storage::Revision;
 use prost::Message;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
-/// The stored size of the objects that one response is made of.
-const PAGE_BYTES_MAX: usize = 4 << 20;
+/// The size as trees of the objects that one response is made of. A page ends with the change that exceeds it.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+/// The size as trees of two versions that are still compared. Comparing them takes several copies.
+const COMPARED_BYTES_MAX: usize = 8 << 20;
 /// Entries are ordered by revision and found by time. This allows for the masters' clocks, and for the span of a block.
 const SKEW_MICROS: i64 = 60_000_000;
 
@@ -27,22 +33,38 @@ type Position = (u64, i64);
 
 struct Found {
     entry: Entry,
-    /// The packed content of its block, and its offset there.
-    content: (Bytes, usize),
+    /// The key of its block. The blocks of a page could be too large to keep.
+    block_key: Arc<[u8]>,
 }
 
-struct Reader<'a> {
+/// An object before and after a change.
+struct Versions {
+    trees: [Value; 2],
+    size_bytes: usize,
+}
+
+/// A block that was read again for its content.
+struct Unpacked {
+    key: Arc<[u8]>,
+    entries: Vec<(Entry, usize)>,
+    content: Bytes,
+    _charge: Charge,
+}
+
+/// The entries that a request selects, and that its user may see.
+pub(super) struct Reader<'a> {
     journal: &'a Journal,
     view: &'a View,
     request: &'a Request,
     /// Group, resource and kind.
-    kind: Option<[String; 3]>,
-    namespace: &'a str,
-    classes: Vec<u32>,
-    since: Option<Timestamp>,
-    beginnings: HashMap<String, i64>,
+    pub kind: Option<[String; 3]>,
+    pub namespace: &'a str,
+    pub classes: Vec<u32>,
+    pub since: Option<Timestamp>,
+    /// The result of [`View::first_revision`], by group, resource, namespace and name.
+    first_revisions: HashMap<[String; 4], Revision>,
     /// The last blocks that were unpacked.
-    unpacked: Vec<(Bytes, Bytes)>,
+    unpacked: Vec<Unpacked>,
 }
 
 pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<List> {
@@ -60,7 +82,8 @@ pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<L
         (None, None) => reader.page().await?,
         (from, to) => List::from_iter([reader.compare(from, to).await?]),
     };
-    let gaps = journal.gaps(&reader.rings(), reader.since).await?;
+    let owner = (!reader.namespace.is_empty()).then(|| shares::owner(reader.namespace, ""));
+    let gaps = journal.gaps(&reader.rings(), owner, reader.since).await?;
     for gap in gaps.iter().rev() {
         let from = gap
             .from
@@ -72,7 +95,7 @@ pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<L
 }
 
 impl<'a> Reader<'a> {
-    fn new(journal: &'a Journal, view: &'a View, request: &'a Request) -> Result<Self> {
+    pub fn new(journal: &'a Journal, view: &'a View, request: &'a Request) -> Result<Self> {
         let (word, mut namespace) = (request.text("kind"), view.namespace.as_str());
         let kind = match (view.kind(word), word.split_once('.')) {
             _ if word.is_empty() => None,
@@ -105,19 +128,19 @@ impl<'a> Reader<'a> {
             namespace,
             classes,
             since: request.since()?,
-            beginnings: HashMap::new(),
+            first_revisions: HashMap::new(),
             unpacked: Vec::new(),
         })
     }
 
-    fn rings(&self) -> Vec<&'static Ring> {
+    pub fn rings(&self) -> Vec<&'static Ring> {
         RINGS
             .iter()
             .filter(|ring| ring.classes.iter().any(|class| self.classes.contains(class)))
             .collect()
     }
 
-    fn selects(&self, entry: &Entry) -> bool {
+    pub fn selects(&self, entry: &Entry) -> bool {
         let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
         let (name, kind) = (self.request.text("name"), self.kind.as_ref());
         let is_object = is(name, &entry.name)
@@ -129,34 +152,49 @@ impl<'a> Reader<'a> {
             && (is_object || (entry.class == EVENT && entry.related.split_once('/').is_some_and(is_its_event)))
     }
 
-    async fn may_see(&mut self, entry: &Entry) -> Result<bool> {
-        let (
-            view,
-            Entry {
-                group,
-                resource,
-                namespace,
-                name,
-                ..
-            },
-        ) = (self.view, entry);
-        if view.may_list(group, resource, "").await {
+    /// A right in a namespace covers only what came after that namespace was created. A right to one name covers only
+    /// the object that has it now.
+    pub async fn may_see(&mut self, entry: &Entry) -> Result<bool> {
+        let view = self.view;
+        let Entry {
+            group,
+            resource,
+            namespace,
+            name,
+            ..
+        } = entry;
+        let boundary = if view.may_list(group, resource, "").await {
             return Ok(true);
-        }
-        let is_named = self.request.text("name") == name;
-        if !(view.may_list(group, resource, namespace).await
-            || (is_named && view.may("get", group, resource, namespace, name).await))
-        {
+        } else if view.may_list(group, resource, namespace).await {
+            ["", "namespaces", "", namespace]
+        } else if self.request.text("name") != name || !view.may("get", group, resource, namespace, name).await {
             return Ok(false);
+        } else if !view.may("get", group, resource, namespace, "").await {
+            [group, resource, namespace, name].map(String::as_str)
+        } else if view.may("get", group, resource, "", "").await {
+            return Ok(true);
+        } else {
+            ["", "namespaces", "", namespace]
+        };
+        Ok(entry.revision >= self.first_revision(boundary).await?)
+    }
+
+    async fn first_revision(&mut self, object: [&str; 4]) -> Result<Revision> {
+        let key = object.map(String::from);
+        if let Some(known) = self.first_revisions.get(&key) {
+            return Ok(*known);
         }
-        if !namespace.is_empty() && !self.beginnings.contains_key(namespace) {
-            self.beginnings
-                .insert(namespace.clone(), view.beginning(namespace).await?.as_microsecond());
-        }
-        Ok(self
-            .beginnings
-            .get(namespace)
-            .is_none_or(|beginning| entry.time_micros >= *beginning))
+        let [group, resource, namespace, name] = object;
+        let kind = match (group, resource) {
+            ("", "namespaces") => Some(built_in(resource)?.clone()),
+            _ => self.view.kinds().into_iter().find(|kind| kind.is(group, resource)),
+        };
+        let revision = match kind {
+            Some(kind) => self.view.first_revision(&kind, namespace, name).await?,
+            None => Revision::MAX,
+        };
+        self.first_revisions.insert(key, revision);
+        Ok(revision)
     }
 
     /// The newest `count` entries before a position.
@@ -170,6 +208,7 @@ impl<'a> Reader<'a> {
             self.since.map_or(0, Timestamp::as_microsecond),
             BTreeMap::<Position, Found>::new(),
         );
+        let mut page_charge = self.view.charge();
         for ring in self.rings() {
             let mut blocks = ring.blocks(self.journal, since, before.1.saturating_add(SKEW_MICROS));
             while let Some((newest, kv)) = blocks.next().await? {
@@ -182,12 +221,14 @@ impl<'a> Reader<'a> {
                 if newest < floor.1 - SKEW_MICROS {
                     break;
                 }
+                page_charge.set(kv.value.len() + blocks.held_bytes())?;
+                let block_key: Arc<[u8]> = kv.key[..].into();
                 let block = Block::decode(kv.value).unwrap_or_default();
                 let entries = block.entries().unwrap_or_default();
                 if entries.is_empty() {
                     self.view.warn("gap: a block of the history cannot be read".into());
                 }
-                for (entry, offset) in entries {
+                for (entry, _) in entries {
                     work::step(30);
                     let position = (entry.revision, entry.time_micros);
                     if (floor..before).contains(&position)
@@ -200,7 +241,7 @@ impl<'a> Reader<'a> {
                             position,
                             Found {
                                 entry,
-                                content: (block.content.clone(), offset),
+                                block_key: block_key.clone(),
                             },
                         );
                         if found.len() > count {
@@ -213,34 +254,69 @@ impl<'a> Reader<'a> {
         Ok(found.into_values().rev().collect())
     }
 
-    /// The object before and after; `null` where there is none, or it is not kept.
-    fn versions(
-        &mut self,
-        Found {
-            entry,
-            content: (packed, offset),
-        }: &Found,
-    ) -> [Value; 2] {
-        let known = self
-            .unpacked
-            .iter()
-            .position(|(known, _)| known.as_ptr() == packed.as_ptr());
-        let content = known.map_or_else(
-            || block::unpack(packed).unwrap_or_default(),
-            |at| self.unpacked.remove(at).1,
-        );
-        self.unpacked.insert(0, (packed.clone(), content.clone()));
-        self.unpacked.truncate(RINGS.len());
-        let middle = offset + entry.before_len as usize;
-        [*offset..middle, middle..middle + entry.after_len as usize].map(|range| {
-            let bytes = content.get(range).unwrap_or_default();
+    /// Returns the stored object before and after a change. Both are empty if the change has been trimmed or erased since
+    /// it was found.
+    async fn stored_versions(&mut self, found: &Found) -> Result<[Bytes; 2]> {
+        if found.entry.before_len == 0 && found.entry.after_len == 0 {
+            return Ok(Default::default());
+        }
+        let unpacked = match self.unpacked.iter().position(|known| known.key == found.block_key) {
+            Some(index) => self.unpacked.remove(index),
+            None => self.unpack(found.block_key.clone()).await?,
+        };
+        let mut versions: [Bytes; 2] = Default::default();
+        if let Some((entry, offset)) = unpacked.entries.iter().find(|(entry, _)| *entry == found.entry) {
+            let content = &unpacked.content;
+            let part = |range| {
+                content
+                    .get(range)
+                    .map(|bytes| content.slice_ref(bytes))
+                    .unwrap_or_default()
+            };
+            versions = entry.content_ranges(*offset).map(part);
+        }
+        self.unpacked.insert(0, unpacked);
+        self.unpacked.truncate(RINGS.len() - 1);
+        Ok(versions)
+    }
+
+    async fn unpack(&self, key: Arc<[u8]>) -> Result<Unpacked> {
+        let (stored, _) = self.journal.storage.get(&key).await?;
+        let block = stored.and_then(|kv| Block::decode(kv.value).ok()).unwrap_or_default();
+        let entries = block.entries().unwrap_or_default();
+        let content = block::unpack(&block.content).unwrap_or_default();
+        work::step(content.len() / 64);
+        let mut charge = self.view.charge();
+        charge.set(content.len() + 2 * size_of_val(&entries[..]))?;
+        Ok(Unpacked {
+            key,
+            entries,
+            content,
+            _charge: charge,
+        })
+    }
+
+    /// Returns the object before and after a change; `null` where there is none, or it is not kept.
+    async fn versions(&mut self, found: &Found) -> Result<Versions> {
+        let stored = self.stored_versions(found).await?;
+        let mut size = Size::default();
+        for bytes in &stored {
+            size.include(Size::of_encoded(bytes, None));
+        }
+        self.view.account.make_room(size).await?;
+        let entry = &found.entry;
+        let trees = stored.map(|bytes| {
             work::step(bytes.len());
             let mut kinds = keelson_kinds::built_in().iter().chain(keelson_kinds::optional());
             let tree = match kinds.find(|kind| kind.is(&entry.group, &entry.resource) && kind.is_stored_version()) {
-                Some(kind) if bytes.starts_with(&codec::MAGIC) => stored::decode(kind, bytes, 0).ok(),
-                _ => codec::parse_tree(bytes).ok(),
+                Some(kind) if bytes.starts_with(&codec::MAGIC) => stored::decode(kind, &bytes, 0).ok(),
+                _ => codec::parse_tree(&bytes).ok(),
             };
             differences::for_reading(tree.unwrap_or_default())
+        });
+        Ok(Versions {
+            trees,
+            size_bytes: size.memory_bytes(),
         })
     }
 
@@ -261,8 +337,10 @@ impl<'a> Reader<'a> {
             .await?;
         let (mut list, mut bytes) = (List::default(), 0);
         for (at, one @ Found { entry, .. }) in found.iter().enumerate() {
-            list.items.push(change(entry, self.versions(one), has_content));
-            bytes += entry.before_len as usize + entry.after_len as usize;
+            let versions = self.versions(one).await?;
+            // Without their content, only the time to compare them counts.
+            bytes += versions.size_bytes / if has_content { 1 } else { 16 };
+            list.items.push(change(entry, versions, has_content));
             if at + 1 < found.len() && (at + 1 == limit || bytes > PAGE_BYTES_MAX) {
                 list.continue_token = format!("{}-{}", entry.revision, entry.time_micros);
                 break;
@@ -279,16 +357,19 @@ impl<'a> Reader<'a> {
             ));
         }
         (self.classes, self.since) = ((0..EVENT).collect(), None);
-        let (mut entry, [mut before, after]) = self.version(to).await?;
+        let (mut entry, mut versions) = self.version(to).await?;
         if let Some(revision) = from {
-            [_, before] = self.version(from).await?.1;
+            versions.trees[0] = Value::Null;
+            let (_, mut earlier) = self.version(from).await?;
+            versions.trees[0] = earlier.trees[1].take();
+            versions.size_bytes = (versions.size_bytes + earlier.size_bytes) / 2;
             entry.previous_revision = revision;
         }
-        Ok(change(&entry, [before, after], true))
+        Ok(change(&entry, versions, true))
     }
 
     /// The change that made a version. Of one that is older than the journal, the next change has the content.
-    async fn version(&mut self, revision: Option<u64>) -> Result<(Entry, [Value; 2])> {
+    async fn version(&mut self, revision: Option<u64>) -> Result<(Entry, Versions)> {
         let has_it = |entry: &Entry| {
             !entry.is_unconfirmed
                 && revision
@@ -307,10 +388,11 @@ impl<'a> Reader<'a> {
             )
         };
         let found = found.ok_or_else(missing)?;
-        let [before, after] = self.versions(&found);
+        let mut versions = self.versions(&found).await?;
         Ok(match revision.filter(|revision| *revision != found.entry.revision) {
             Some(revision) => {
                 let (user, manager, action, previous_revision) = Default::default();
+                versions.trees = [Value::Null, versions.trees[0].take()];
                 (
                     Entry {
                         revision,
@@ -320,10 +402,10 @@ impl<'a> Reader<'a> {
                         previous_revision,
                         ..found.entry
                     },
-                    [Value::Null, before],
+                    versions,
                 )
             }
-            None => (found.entry, [before, after]),
+            None => (found.entry, versions),
         })
     }
 }
@@ -335,10 +417,13 @@ fn name(entry: &Entry) -> String {
     }
 }
 
-fn change(entry: &Entry, [before, after]: [Value; 2], has_content: bool) -> Value {
+fn change(entry: &Entry, versions: Versions, has_content: bool) -> Value {
+    let [before, after] = versions.trees;
+    let is_compared = versions.size_bytes <= COMPARED_BYTES_MAX;
     let mut object = json!({"group": entry.group, "resource": entry.resource, "kind": entry.kind, "namespace": entry.namespace, "name": entry.name});
     let is_marked = |object| meta::deletion_timestamp(object).is_some();
     let (action, summary) = match entry.related.split_once('/') {
+        _ if entry.is_erased => (&*entry.action, "(the content is erased)".into()),
         _ if before.is_null() && after.is_null() => (&*entry.action, "(the content is not kept)".into()),
         Some((kind, name)) if entry.class == EVENT => {
             object = json!({"kind": kind, "namespace": after["involvedObject"]["namespace"], "name": name});
@@ -347,6 +432,7 @@ fn change(entry: &Entry, [before, after]: [Value; 2], has_content: bool) -> Valu
         }
         _ if before.is_null() || after.is_null() => (&*entry.action, String::new()),
         _ if is_marked(&after) && !is_marked(&before) => ("delete", "(terminating)".into()),
+        _ if !is_compared => (&*entry.action, "(too large to compare)".into()),
         _ => (&*entry.action, differences::summary(&before, &after)),
     };
     let at = Timestamp::from_microsecond(entry.time_micros).unwrap_or_default();
@@ -358,7 +444,12 @@ fn change(entry: &Entry, [before, after]: [Value; 2], has_content: bool) -> Valu
     let mut change = item(&entry.namespace, &name(entry), fields);
     meta::set(&mut change, "creationTimestamp", time::format(at));
     if has_content {
-        change["diff"] = differences::unified(&before, &after).into();
+        change["diff"] = if is_compared {
+            differences::unified(&before, &after)
+        } else {
+            String::new()
+        }
+        .into();
         (change["before"], change["after"]) = (before, after);
     }
     change

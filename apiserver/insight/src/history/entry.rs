@@ -1,6 +1,7 @@
 //! What the journal keeps of one write.
 
 use super::Done;
+use super::shares::{self, Owner};
 use bytes::Bytes;
 use keelson_kinds::stored::{self, digest};
 use keelson_machinery::codec;
@@ -14,7 +15,7 @@ pub const STATUS: u32 = 2;
 pub const EVENT: u32 = 3;
 
 /// A write without its objects. It is stored, so the numbers of its fields must stay.
-#[derive(Clone, prost::Message)]
+#[derive(Clone, PartialEq, prost::Message)]
 pub struct Entry {
     /// Of an unconfirmed write, the highest that its server knew.
     #[prost(uint64, tag = 1)]
@@ -54,6 +55,29 @@ pub struct Entry {
     pub after_len: u32,
     #[prost(bool, tag = 17)]
     pub is_unconfirmed: bool,
+    /// Of a pod that is gone, the uid by which its node knows it. Earlier releases did not store it.
+    #[prost(string, tag = 18)]
+    pub pod_uid: String,
+    #[prost(bool, tag = 19)]
+    pub is_erased: bool,
+    /// Earlier releases did not store it: use [`Entry::owner`].
+    #[prost(fixed64, tag = 20)]
+    pub stored_owner: Owner,
+}
+
+impl Entry {
+    /// Returns whose share of the journal it takes.
+    pub fn owner(&self) -> Owner {
+        match self.stored_owner {
+            0 => shares::owner(&self.namespace, &self.user),
+            owner => owner,
+        }
+    }
+
+    /// Returns whether it records the end of a pod that was on a node.
+    pub fn is_placement(&self) -> bool {
+        self.group.is_empty() && self.resource == "pods" && !self.related.is_empty()
+    }
 }
 
 /// An entry with the object before and after it.
@@ -81,13 +105,19 @@ pub fn from_write(Done { write, time, revision }: Done, known_revision: u64) -> 
         return None;
     }
     let mut related = String::new();
+    let mut pod_uid = String::new();
+    if kind.is("", "pods") && write.after.is_empty() {
+        related = text_at(&write.before, [2, 10]);
+        let is_mirror = digest::controller(raw(&write.before)).is_some_and(|(kind, _)| kind == "Node");
+        let mirror = is_mirror.then(|| stored::decode(kind, &write.before, 0).ok()).flatten();
+        let static_uid = mirror.as_ref().and_then(crate::view::static_pod_uid);
+        pod_uid = static_uid.unwrap_or_else(|| text_at(&write.before, [1, 5]));
+    }
     if write.is_encrypted && !kind.is("", "secrets") {
         content = Default::default();
     } else if is_event {
         related = format!("{}/{}", text_at(&write.after, [2, 1]), text_at(&write.after, [2, 3]));
         content[0].clear();
-    } else if kind.is("", "pods") && write.after.is_empty() {
-        related = text_at(&write.before, [2, 10]);
     } else if kind.is("", "secrets") {
         content = without_values(content.map(|bytes| stored::decode(kind, &bytes, 0).ok()));
     }
@@ -102,6 +132,8 @@ pub fn from_write(Done { write, time, revision }: Done, known_revision: u64) -> 
         (write.is_of_component, CONTROLLER),
     ];
     let entry = Entry {
+        stored_owner: shares::owner(write.object_namespace(), &write.tenant),
+        pod_uid,
         revision: revision.unwrap_or(known_revision),
         previous_revision: write.before_revision,
         time_micros: time.as_microsecond(),
@@ -111,7 +143,7 @@ pub fn from_write(Done { write, time, revision }: Done, known_revision: u64) -> 
             .unwrap_or(EDIT),
         action: action.into(),
         user: crate::excerpt(&write.user, 512),
-        manager: write.manager,
+        manager: crate::excerpt(&write.manager, 128),
         group: kind.storage_version.0.to_string(),
         resource: kind.plural.to_string(),
         kind: kind.kind.to_string(),

@@ -2,6 +2,7 @@
 
 use super::Journal;
 use super::rings::{AGE_MICROS_MAX, ROOT, Ring};
+use super::shares::Owner;
 use jiff::Timestamp;
 use keelson_storage::{Error, Guarded, keys};
 use serde::{Deserialize, Serialize};
@@ -9,10 +10,14 @@ use std::collections::BTreeMap;
 
 /// Beyond this, the two oldest become one.
 const GAPS_MAX: usize = 64;
+/// The number of owners whose trims are noted apart in each ring. The oldest note beyond that holds for all.
+const TRIMMED_OWNERS_MAX: usize = 128;
+/// Losses of one owner that are no further apart are one gap.
+const JOINED_SECONDS: i64 = 60;
 const MASTER_LEASES: &str = "/registry/masterleases/";
 const CRASHED: &str = "an API server ended abruptly, and its last second of changes may be missing";
 const OFF: &str = "an API server had the history switched off";
-pub const LOST: &str = "the datastore did not take the history in time, or was full";
+const LOST: &str = "the datastore did not take the history in time, or was full";
 
 /// A time in which changes may be missing.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -21,6 +26,36 @@ pub struct Gap {
     pub from: Option<Timestamp>,
     pub to: Timestamp,
     pub reason: String,
+    /// The only owner whose changes may be missing. Responses do not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<Owner>,
+}
+
+impl Gap {
+    /// Returns the gap of writes that were queued and not stored.
+    pub fn lost(owner: Option<Owner>, [from, to]: [Timestamp; 2]) -> Gap {
+        Gap {
+            from: Some(from),
+            to,
+            reason: LOST.into(),
+            owner,
+        }
+    }
+
+    fn join(&mut self, other: &Gap) {
+        self.from = self.from.min(other.from);
+        self.to = self.to.max(other.to);
+        self.owner.take_if(|owner| Some(*owner) != other.owner);
+    }
+
+    fn until(to: Timestamp, reason: String) -> Gap {
+        Gap {
+            from: None,
+            to,
+            reason,
+            owner: None,
+        }
+    }
 }
 
 /// A server that has not stopped in order.
@@ -36,8 +71,10 @@ struct Server {
 pub struct Coverage {
     /// When the journal began, unless that was with the cluster.
     began: Option<Timestamp>,
-    /// By ring: the newest entry that was deleted.
+    /// By ring: the newest entry that was deleted of all owners.
     trimmed: BTreeMap<String, Timestamp>,
+    /// The same of single owners.
+    trimmed_owners: BTreeMap<String, BTreeMap<Owner, Timestamp>>,
     servers: BTreeMap<String, Server>,
     gaps: Vec<Gap>,
 }
@@ -48,6 +85,7 @@ impl Server {
             from: Some(self.since),
             to: Timestamp::now(),
             reason: if self.is_recording { CRASHED } else { OFF }.into(),
+            owner: None,
         }
     }
 }
@@ -56,16 +94,49 @@ impl Coverage {
     pub fn add(&mut self, gap: Gap) {
         self.gaps
             .retain(|old| gap.to.as_microsecond() - old.to.as_microsecond() < AGE_MICROS_MAX);
+        let is_continued = |old: &&mut Gap| {
+            let pause = gap.from.unwrap_or(gap.to).duration_since(old.to);
+            old.owner.is_some() && old.owner == gap.owner && pause.as_secs() < JOINED_SECONDS
+        };
+        if let Some(old) = self.gaps.iter_mut().find(is_continued) {
+            old.join(&gap);
+            return;
+        }
         self.gaps.push(gap);
         if self.gaps.len() > GAPS_MAX {
-            let (oldest, next) = (self.gaps.remove(0), &mut self.gaps[0]);
-            (next.from, next.to) = (next.from.min(oldest.from), next.to.max(oldest.to));
+            let oldest = self.gaps.remove(0);
+            self.gaps[0].join(&oldest);
         }
     }
 
-    pub fn trimmed(&mut self, ring: &str, until: Timestamp) {
-        let known = self.trimmed.entry(ring.into()).or_insert(until);
-        *known = until.max(*known);
+    /// Notes the newest entry that a ring has lost of each of these owners. `None` stands for all.
+    pub fn trimmed(&mut self, ring: &str, lost_until: &BTreeMap<Option<Owner>, Timestamp>) {
+        let owners = self.trimmed_owners.entry(ring.into()).or_default();
+        let mut of_all = self.trimmed.get(ring).max(lost_until.get(&None)).copied();
+        for (owner, until) in lost_until {
+            if let Some(owner) = owner {
+                let known = owners.entry(*owner).or_insert(*until);
+                *known = (*known).max(*until);
+            }
+        }
+        let mut times: Vec<Timestamp> = owners.values().copied().collect();
+        times.sort_unstable();
+        of_all = of_all.max(times.into_iter().nth_back(TRIMMED_OWNERS_MAX));
+        owners.retain(|_, until| Some(*until) > of_all);
+        if let Some(until) = of_all {
+            self.trimmed.insert(ring.into(), until);
+        }
+    }
+
+    /// Returns the newest entry that a ring has lost of an owner, or of any.
+    fn trimmed_until(&self, ring: &str, wanted: Option<Owner>) -> Option<Timestamp> {
+        let owners = self.trimmed_owners.get(ring).into_iter().flatten();
+        let of_owners = owners.filter(|(owner, _)| wanted.is_none_or(|wanted| wanted == **owner));
+        of_owners
+            .map(|(_, until)| until)
+            .chain(self.trimmed.get(ring))
+            .max()
+            .copied()
     }
 
     /// `server` has recorded all until now, and goes on.
@@ -168,26 +239,31 @@ impl Journal {
             .collect())
     }
 
-    /// The gaps of these rings after `since`.
-    pub(super) async fn gaps(&self, rings: &[&Ring], since: Option<Timestamp>) -> Result<Vec<Gap>, Error> {
+    /// The gaps of these rings after `since`, for one owner or for all.
+    pub(super) async fn gaps(
+        &self,
+        rings: &[&Ring],
+        wanted: Option<Owner>,
+        since: Option<Timestamp>,
+    ) -> Result<Vec<Gap>, Error> {
         let (mut coverage, _) = self.coverage().await?;
         for server in self.lost_servers(&coverage).await? {
             coverage.bury(&server);
             // Stored, so that the gap has an end.
             self.update_coverage(|coverage| coverage.bury(&server)).await?;
         }
-        let mut gaps = Vec::from_iter(coverage.began.map(|to| Gap {
-            from: None,
-            to,
-            reason: "the history had not begun".into(),
-        }));
+        let mut gaps = Vec::from_iter(
+            coverage
+                .began
+                .map(|to| Gap::until(to, "the history had not begun".into())),
+        );
         for ring in rings {
             let reason = format!("older entries of {} have made room", ring.name);
-            gaps.extend(coverage.trimmed.get(ring.name).map(|to| Gap {
-                from: None,
-                to: *to,
-                reason,
-            }));
+            gaps.extend(
+                coverage
+                    .trimmed_until(ring.name, wanted)
+                    .map(|to| Gap::until(to, reason)),
+            );
         }
         gaps.extend(coverage.gaps);
         gaps.extend(
@@ -197,12 +273,21 @@ impl Journal {
                 .filter(|server| !server.is_recording)
                 .map(Server::gap),
         );
-        gaps.extend(self.queue.lock().lost.map(|[from, to]| Gap {
-            from: Some(from),
-            to,
-            reason: LOST.into(),
-        }));
-        gaps.retain(|gap| Some(gap.to) >= since);
+        gaps.extend(
+            self.queue
+                .lock()
+                .lost
+                .iter()
+                .map(|(owner, times)| Gap::lost(*owner, *times)),
+        );
+        gaps.retain_mut(|gap| {
+            let is_of_other = gap
+                .owner
+                .take()
+                .zip(wanted)
+                .is_some_and(|(owner, wanted)| owner != wanted);
+            !is_of_other && Some(gap.to) >= since
+        });
         Ok(gaps)
     }
 }

@@ -4,31 +4,40 @@
 //! replicated and backed up with the objects, and every master reads the same one.
 //!
 //! Invariants: a write only appends to a queue. What cannot be recorded becomes a gap. No value of a Secret, and no
-//! content that is encrypted at rest, gets into a block.
+//! content that is encrypted at rest, gets into a block. When there is no room, the owner that holds the most loses.
 
 mod block;
 mod changes;
 mod differences;
 mod entry;
+mod erase;
 mod gaps;
+mod placements;
 mod rings;
+mod shares;
 mod writer;
 
 pub(crate) use changes::list;
 pub use differences::{for_reading, unified};
 pub(crate) use entry::hide_values;
+pub(crate) use erase::erase;
+pub(crate) use placements::{Depth, Placement};
 
 use bytes::Bytes;
 use jiff::Timestamp;
 use keelson_kinds::Kind;
 use keelson_storage::{Revision, Storage};
 use parking_lot::Mutex;
+use shares::Owner;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// Of the objects that wait to be stored.
 const QUEUE_BYTES_MAX: usize = 32 << 20;
+/// The number of owners whose losses are remembered apart.
+const LOSERS_MAX: usize = 32;
 /// How long a read waits for this server's own writes.
 const FLUSH_WAIT: Duration = Duration::from_secs(2);
 
@@ -39,7 +48,7 @@ pub struct Write {
     pub name: String,
     pub subresource: String,
     pub user: String,
-    /// Whose share of the journal it takes.
+    /// The tenant of the user.
     pub tenant: String,
     pub is_of_component: bool,
     pub manager: String,
@@ -54,6 +63,11 @@ pub struct Write {
 impl Write {
     fn size_bytes(&self) -> usize {
         2 * size_of::<Write>() + self.before.len() + self.after.len()
+    }
+
+    /// Returns the namespace of the object. The request for a Namespace has one too, but the object has none.
+    fn object_namespace(&self) -> &str {
+        if self.kind.namespaced { &self.namespace } else { "" }
     }
 }
 
@@ -71,14 +85,41 @@ struct Queue {
     bytes: usize,
     /// All writes that were ever queued.
     count: u64,
-    /// The first and the last write that were lost since a gap was last stored.
-    lost: Option<[Timestamp; 2]>,
+    /// The first and the last write that were lost since the gaps were last stored: by owner where the queue was full,
+    /// and for all where the store has failed.
+    lost: HashMap<Option<Owner>, [Timestamp; 2]>,
 }
 
 impl Queue {
-    fn lose(&mut self, time: Timestamp) {
-        let [first, last] = self.lost.get_or_insert([time; 2]);
+    fn lose(&mut self, owner: Option<Owner>, time: Timestamp) {
+        let owner = owner.filter(|_| self.lost.len() < LOSERS_MAX);
+        let [first, last] = self.lost.entry(owner).or_insert([time; 2]);
         (*first, *last) = (time.min(*first), time.max(*last));
+    }
+
+    /// Drops the oldest writes of the owners that hold the most. It frees a quarter of the queue, so it is rarely called.
+    fn make_room(&mut self) {
+        let parts: Vec<_> = self
+            .writes
+            .iter()
+            .map(|Done { write, .. }| {
+                [(
+                    shares::owner_name(write.object_namespace(), &write.tenant),
+                    write.size_bytes(),
+                )]
+            })
+            .collect();
+        let losers = shares::losers(&parts, QUEUE_BYTES_MAX / 4 * 3);
+        let is_kept: Vec<bool> = losers.iter().map(Vec::is_empty).collect();
+        for (done, is_kept) in std::mem::take(&mut self.writes).into_iter().zip(is_kept) {
+            if is_kept {
+                self.writes.push(done);
+            } else {
+                self.bytes -= done.write.size_bytes();
+                let owner = shares::owner(done.write.object_namespace(), &done.write.tenant);
+                self.lose(Some(owner), done.time);
+            }
+        }
     }
 }
 
@@ -119,7 +160,7 @@ impl Drop for Pending<'_> {
         let (journal, time) = (self.journal, Timestamp::now());
         let mut queue = journal.queue.lock();
         if queue.bytes > QUEUE_BYTES_MAX {
-            return queue.lose(time);
+            queue.make_room();
         }
         queue.bytes += write.size_bytes();
         queue.count += 1;
@@ -177,5 +218,51 @@ impl Journal {
         tokio::time::timeout(FLUSH_WAIT, self.stored.subscribe().wait_for(|stored| *stored >= count))
             .await
             .is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use keelson_storage::memory::Memory;
+
+    #[test]
+    fn a_full_queue_drops_only_the_writes_of_the_largest_owner() {
+        let journal = Journal::new(Arc::new(Memory::default()), [127, 0, 0, 1].into(), 64 << 20);
+        let large = Bytes::from(vec![0; 1 << 20]);
+        for round in 0..100 {
+            for (namespace, after) in [("noisy", large.clone()), ("quiet", Bytes::from_static(b"small"))] {
+                let write = Write {
+                    kind: crate::view::built_in("configmaps").unwrap().clone(),
+                    namespace: namespace.into(),
+                    name: "m".into(),
+                    subresource: String::new(),
+                    user: "controller".into(),
+                    tenant: "controller".into(),
+                    is_of_component: true,
+                    manager: String::new(),
+                    before: Bytes::new(),
+                    before_revision: round,
+                    after,
+                    is_encrypted: false,
+                };
+                journal.begin(write).finish(Some(round + 1));
+            }
+        }
+        let queue = journal.queue.lock();
+        assert_eq!(
+            queue
+                .writes
+                .iter()
+                .filter(|done| done.write.namespace == "quiet")
+                .count(),
+            100
+        );
+        assert_eq!(
+            queue.bytes,
+            queue.writes.iter().map(|done| done.write.size_bytes()).sum::<usize>()
+        );
+        assert!(queue.bytes < QUEUE_BYTES_MAX + (2 << 20));
+        assert_eq!(Vec::from_iter(queue.lost.keys()), [&Some(shares::owner("noisy", ""))]);
     }
 }

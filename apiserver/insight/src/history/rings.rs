@@ -1,53 +1,63 @@
-//! The blocks in the datastore. They form four rings, so that what is frequent does not push out what is rare.
+//! The blocks in the datastore. They form five rings, so that what is frequent does not push out what is rare.
 //!
 //! A key is `/registry/keelson-journal/RING/TIME-RANDOM`. The time is inverted, so the newest block comes first.
 
 use super::Journal;
-use super::block::Block;
+use super::block::{self, Block};
 use super::entry::{CONTROLLER, EDIT, EVENT, STATUS};
-use crate::Result;
+use super::shares::{self, Owner};
 use bytes::Bytes;
 use jiff::Timestamp;
-use keelson_storage::{Error, KeyValue, Storage, keys};
+use keelson_storage::{Error, KeyValue, Revision, Storage, keys};
 use prost::Message;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 pub const ROOT: &str = "/registry/keelson-journal/";
 pub const AGE_MICROS_MAX: i64 = 30 * 24 * 3600 * 1_000_000;
-const PAGE_BLOCKS: u64 = 32;
+/// The number of blocks in one read. Each may have a megabyte.
+const PAGE_BLOCKS: u64 = 8;
+/// The number of blocks that a trim changes at once.
+const CHANGES_AT_ONCE: usize = 16;
 /// What a block takes beside its value.
 const KEY_BYTES: usize = 128;
 
 pub struct Ring {
     pub name: &'static str,
     /// Its share of the journal.
-    eighths: usize,
+    sixteenths: usize,
     pub classes: &'static [u32],
 }
 
 pub const EDITS: usize = 0;
 /// The edits of a tenant that has used up its share of [`EDITS`].
 pub const BULK: usize = 1;
-pub static RINGS: [Ring; 4] = [
+/// The ends of pods once more, without content. They must last as long as the pods' logs, to confirm those.
+pub const PLACEMENTS: usize = 4;
+pub static RINGS: [Ring; 5] = [
     Ring {
         name: "edits",
-        eighths: 3,
+        sixteenths: 6,
         classes: &[EDIT],
     },
     Ring {
         name: "bulk-edits",
-        eighths: 1,
+        sixteenths: 2,
         classes: &[EDIT],
     },
     Ring {
         name: "activity",
-        eighths: 3,
+        sixteenths: 5,
         classes: &[CONTROLLER, STATUS],
     },
     Ring {
         name: "events",
-        eighths: 1,
+        sixteenths: 2,
         classes: &[EVENT],
+    },
+    Ring {
+        name: "placements",
+        sixteenths: 1,
+        classes: &[],
     },
 ];
 
@@ -60,6 +70,11 @@ pub struct Cursor<'a> {
 }
 
 impl Cursor<'_> {
+    /// Returns the size of the blocks that it has read ahead.
+    pub fn held_bytes(&self) -> usize {
+        self.page.as_slice().iter().map(|kv| kv.value.len()).sum()
+    }
+
     /// A block, after the time of its newest entry.
     pub async fn next(&mut self) -> Result<Option<(i64, KeyValue)>, Error> {
         if self.page.len() == 0 && self.start < self.end {
@@ -89,7 +104,7 @@ pub fn size_bytes(block: &Bytes) -> usize {
 
 impl Ring {
     pub fn bytes_max(&self, journal: &Journal) -> usize {
-        journal.bytes_max / 8 * self.eighths
+        journal.bytes_max / 16 * self.sixteenths
     }
 
     fn prefix(&self, micros: i64) -> String {
@@ -111,64 +126,95 @@ impl Ring {
         }
     }
 
-    /// Deletes what is too old, and what is beyond three quarters of its room. The rest is for what the servers write
-    /// until one of them comes here again.
+    /// Deletes what is too old, and what the largest owners have beyond three quarters of its room. The rest is for what
+    /// the servers write until one of them comes here again.
     pub async fn trim(&self, journal: &Journal) -> Result<(), Error> {
-        let (mut blocks, mut kept, mut doomed) = (self.blocks(journal, 0, i64::MAX), 0, Vec::new());
         let oldest = Timestamp::now().as_microsecond() - AGE_MICROS_MAX;
+        let mut blocks = self.blocks(journal, 0, i64::MAX);
+        let mut expired = Vec::new();
+        let mut stored = Vec::new();
         while let Some((micros, kv)) = blocks.next().await? {
-            kept += size_bytes(&kv.value);
-            if kept > self.bytes_max(journal) / 4 * 3 || micros < oldest {
-                doomed.push((micros, kv.key.to_vec(), kv.mod_revision));
+            let block = StoredBlock::new(micros, kv);
+            if micros < oldest {
+                expired.push(block);
+            } else {
+                stored.push(block);
             }
+            tokio::task::coop::consume_budget().await;
         }
-        let Some(newest) = doomed
-            .first()
-            .and_then(|(micros, ..)| Timestamp::from_microsecond(*micros).ok())
-        else {
+        stored.reverse();
+        let losers = shares::losers(&stored, self.bytes_max(journal) / 4 * 3);
+        let mut changes: Vec<_> = stored.into_iter().zip(losers).collect();
+        changes.retain(|(_, losers)| !losers.is_empty());
+        if changes.is_empty() && expired.is_empty() {
             return Ok(());
-        };
+        }
+        let mut lost_until = BTreeMap::new();
+        lost_until.extend(expired.first().map(|block| (None, block.newest)));
+        for (block, losers) in &changes {
+            lost_until.extend(losers.iter().map(|owner| (Some(*owner), block.newest)));
+        }
         journal
-            .update_coverage(|coverage| coverage.trimmed(self.name, newest))
+            .update_coverage(|coverage| coverage.trimmed(self.name, &lost_until))
             .await?;
-        for some in doomed.chunks(PAGE_BLOCKS as usize) {
-            futures::future::try_join_all(
-                some.iter()
-                    .map(|(_, key, revision)| journal.storage.delete(key, *revision)),
-            )
-            .await?;
+        for block in expired {
+            let owners = block.shares.iter().map(|(owner, _)| *owner).collect();
+            changes.push((block, owners));
+        }
+        for some in changes.chunks(CHANGES_AT_ONCE) {
+            futures::future::try_join_all(some.iter().map(|(block, losers)| block.remove(journal, losers))).await?;
         }
         Ok(())
     }
 }
 
-impl Journal {
-    /// Where pods have run whose names begin with `name`.
-    pub(crate) async fn nodes_of_deleted_pods(
-        &self,
-        namespace: &str,
-        name: &str,
-        since: Option<Timestamp>,
-    ) -> Result<BTreeSet<String>> {
-        // The name of a workload is cut in those of its pods.
-        let (mut nodes, stem) = (BTreeSet::new(), name.get(..50).unwrap_or(name));
-        self.flush().await;
-        for ring in &RINGS[..3] {
-            let mut blocks = ring.blocks(self, since.map_or(0, Timestamp::as_microsecond), i64::MAX);
-            while let Some((_, kv)) = blocks.next().await? {
-                let entries = Block::decode(kv.value)
-                    .unwrap_or_default()
-                    .entries()
-                    .unwrap_or_default()
-                    .into_iter();
-                nodes.extend(
-                    entries
-                        .filter(|(entry, _)| entry.namespace == namespace && entry.name.starts_with(stem))
-                        .map(|(entry, _)| entry.related),
-                );
-            }
+/// What a trim knows of a block.
+struct StoredBlock {
+    key: Vec<u8>,
+    revision: Revision,
+    /// The time of its newest entry.
+    newest: Timestamp,
+    shares: Vec<(Owner, usize)>,
+}
+
+impl AsRef<[(Owner, usize)]> for StoredBlock {
+    fn as_ref(&self) -> &[(Owner, usize)] {
+        &self.shares
+    }
+}
+
+impl StoredBlock {
+    fn new(micros: i64, kv: KeyValue) -> StoredBlock {
+        let size_bytes = size_bytes(&kv.value);
+        let shares = Block::decode(kv.value).unwrap_or_default().shares(size_bytes).ok();
+        StoredBlock {
+            key: kv.key.to_vec(),
+            revision: kv.mod_revision,
+            newest: Timestamp::from_microsecond(micros).unwrap_or_default(),
+            // The blocks that cannot be read are one more owner.
+            shares: shares
+                .filter(|shares| !shares.is_empty())
+                .unwrap_or(vec![(0, size_bytes)]),
         }
-        nodes.remove("");
-        Ok(nodes)
+    }
+
+    /// Removes the entries of these owners. If another server has changed the block, the next trim sees to it.
+    async fn remove(&self, journal: &Journal, losers: &[Owner]) -> Result<(), Error> {
+        let mut rest = None;
+        if losers.len() < self.shares.len()
+            && let (Some(kv), _) = journal.storage.get(&self.key).await?
+        {
+            let losers = losers.to_vec();
+            let rewrite = move || block::rewrite(kv.value, |(entry, _)| !losers.contains(&entry.owner()));
+            let rewritten = tokio::task::spawn_blocking(rewrite).await;
+            // A block whose content cannot be read is deleted.
+            rest = rewritten
+                .map_err(|error| Error::Other(error.to_string()))?
+                .unwrap_or(None);
+        }
+        match rest {
+            Some(rest) => journal.storage.put(&self.key, rest, self.revision, 0).await.map(drop),
+            None => journal.storage.delete(&self.key, self.revision).await.map(drop),
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! The task that stores the queue.
 
 use super::entry::{self, Whole};
-use super::gaps::{Gap, LOST};
-use super::rings::{self, BULK, EDITS, RINGS};
+use super::gaps::Gap;
+use super::rings::{self, BULK, EDITS, PLACEMENTS, RINGS};
 use super::{Done, Journal, block};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -48,11 +48,12 @@ impl Encoder {
             (self.used_bytes, self.period_began) = (HashMap::new(), Some(Instant::now()));
         }
         let (mut sorted, mut batch) = (<[Vec<Whole>; RINGS.len()]>::default(), Batch::default());
-        for mut done in writes {
+        for done in writes {
             self.known_revision = self
                 .known_revision
                 .max(done.revision.unwrap_or(done.write.before_revision));
-            let (tenant, bytes) = (std::mem::take(&mut done.write.tenant), done.write.size_bytes());
+            let tenant = done.write.tenant.clone();
+            let bytes = done.write.size_bytes();
             let Some(whole) = entry::from_write(done, self.known_revision) else {
                 continue;
             };
@@ -68,6 +69,9 @@ impl Encoder {
                 } else {
                     EDITS
                 };
+            }
+            if whole.0.is_placement() {
+                sorted[PLACEMENTS].push((whole.0.clone(), Default::default()));
             }
             sorted[ring].push(whole);
         }
@@ -117,7 +121,7 @@ impl Journal {
                 }
             }
             writer.round().await;
-            let is_whole = self.queue.lock().lost.is_none();
+            let is_whole = self.queue.lock().lost.is_empty();
             if is_whole && let Err(error) = self.update_coverage(|coverage| coverage.close(&self.server)).await {
                 tracing::info!(%error, "close the history");
             }
@@ -137,10 +141,10 @@ impl Journal {
 
     fn lose(&self, times: impl IntoIterator<Item = Timestamp>, error: &dyn std::fmt::Display) {
         let mut queue = self.queue.lock();
-        if queue.lost.is_none() {
+        if !queue.lost.contains_key(&None) {
             tracing::warn!(%error, "store the history; it will show a gap");
         }
-        times.into_iter().for_each(|time| queue.lose(time));
+        times.into_iter().for_each(|time| queue.lose(None, time));
     }
 }
 
@@ -182,27 +186,27 @@ impl Writer {
         }
     }
 
-    /// Stores the gap, if there is one, and that all else is stored up to `until`.
+    /// Stores the gaps, if there are any, and that all else is stored up to `until`.
     async fn note(&mut self, until: Option<Timestamp>) {
         let journal = &self.journal;
-        let lost = journal.queue.lock().lost;
-        if lost.is_none() && until.is_none() {
+        let lost = journal.queue.lock().lost.clone();
+        if lost.is_empty() && until.is_none() {
             return;
         }
         let noted = journal.update_coverage(|coverage| {
-            lost.into_iter().for_each(|[from, to]| {
-                coverage.add(Gap {
-                    from: Some(from),
-                    to,
-                    reason: LOST.into(),
-                })
-            });
+            for (owner, times) in &lost {
+                coverage.add(Gap::lost(*owner, *times));
+            }
             until
                 .into_iter()
                 .for_each(|until| coverage.confirm(&journal.server, until));
         });
         if noted.await.is_ok() {
-            journal.queue.lock().lost.take_if(|now| Some(*now) == lost);
+            journal
+                .queue
+                .lock()
+                .lost
+                .retain(|owner, times| lost.get(owner) != Some(times));
             self.confirmed = Instant::now();
         }
     }

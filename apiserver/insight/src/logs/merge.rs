@@ -1,16 +1,19 @@
 //! Merges the streams of nodes by time: exactly for what was written before the request, and within a window after it.
 
 use super::Job;
+use super::residents::{Residents, Verdict};
 use crate::Result;
-use futures::future::join_all;
+use crate::node_response::{NodeError, NodeResponse};
+use futures::future::{BoxFuture, FutureExt, try_join_all};
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt};
 use jiff::Timestamp;
-use keelson_client::Lines;
 use keelson_reports::logs::{LINE_BYTES_MAX, Line, PATH, Query, Record, Tail};
+use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
+use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 /// JSON takes up to six bytes for one, and a line may end with a whole record more.
 const RECORD_BYTES_MAX: usize = 16 * LINE_BYTES_MAX;
@@ -22,17 +25,24 @@ const WINDOW_BYTES_MAX: usize = 1 << 20;
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
 /// Between two checks of a follower's right, and of the nodes of its pods.
 const REVIEW_EVERY: Duration = Duration::from_secs(2);
-const QUEUED_MAX: usize = 128;
+/// The size at which the merge pauses until its records have been taken.
+const CHUNK_BYTES: usize = 32 << 10;
 
 struct Source {
     node: String,
-    lines: Lines,
+    /// Whether a selected pod is on the node now.
+    has_pod: bool,
+    response: NodeResponse,
 }
 
 impl Source {
-    /// `None` if the stream has ended or is broken.
-    async fn next(mut self) -> (Source, Option<Record>) {
-        let line = self.lines.next().await.ok().flatten();
+    /// Returns no record if the stream has ended or is broken. It fails if the tenant holds too much.
+    async fn next(mut self) -> Result<(Source, Option<Record>)> {
+        let line = match self.response.next_line().await {
+            Ok(line) => line,
+            Err(NodeError::Failed(_)) => None,
+            Err(NodeError::Refused(error)) => return Err(error),
+        };
         let mut record = line.and_then(|line| {
             serde_json::from_slice(&line)
                 .map(Record::Line)
@@ -42,97 +52,174 @@ impl Source {
         if let Some(Record::Line(line)) = &mut record {
             line.node.clone_from(&self.node);
         }
-        (self, record)
+        Ok((self, record))
     }
+}
+
+/// The records that wait for the client.
+#[derive(Default)]
+struct Outbox {
+    records: Vec<Record>,
+    bytes: usize,
 }
 
 struct Merge {
     job: Job,
-    out: mpsc::Sender<Record>,
-    /// The nodes whose failure was reported.
-    failed: parking_lot::Mutex<HashSet<String>>,
+    outbox: Arc<Mutex<Outbox>>,
+    /// The nodes that a warning has named.
+    reported: Mutex<HashSet<String>>,
 }
 
-/// The work ends when the stream is dropped.
-pub async fn start(job: Job) -> Result<BoxStream<'static, Record>> {
-    let (nodes, (out, mut records)) = (job.nodes(true).await?, mpsc::channel(QUEUED_MAX));
+/// Returns the records in chunks. The merge advances only while the stream is polled, and ends with the first error.
+pub async fn start(job: Job) -> Result<BoxStream<'static, Result<Vec<Record>>>> {
+    let nodes = job.nodes(true).await?;
+    let mut charge = job.view.charge();
+    charge.set(2 * CHUNK_BYTES)?;
+    let outbox = Arc::new(Mutex::new(Outbox::default()));
     let merge = Merge {
         job,
-        out,
-        failed: Default::default(),
+        outbox: outbox.clone(),
+        reported: Mutex::default(),
     };
-    tokio::spawn(async move {
-        tokio::select! {
-            () = merge.out.closed() => {}
-            outcome = merge.run(nodes) => if let Err(error) = outcome {
-                merge.warn(error.message).await;
-            }
+    let merging = async move {
+        let _charge = charge;
+        merge.run(nodes).await
+    };
+    let mut running = Some(merging.boxed());
+    let mut failure = None;
+    let chunks = futures::stream::poll_fn(move |context| {
+        if let Some(Poll::Ready(outcome)) = running.as_mut().map(|running| running.poll_unpin(context)) {
+            running = None;
+            failure = outcome.err();
+        }
+        let records = std::mem::take(&mut *outbox.lock()).records;
+        if !records.is_empty() {
+            Poll::Ready(Some(Ok(records)))
+        } else if running.is_some() {
+            Poll::Pending
+        } else {
+            Poll::Ready(failure.take().map(Err))
         }
     });
-    Ok(futures::stream::poll_fn(move |cx| records.poll_recv(cx)).boxed())
+    Ok(chunks.boxed())
 }
 
 impl Merge {
     async fn send(&self, record: Record) {
-        // `start` sees that the client has gone.
-        let _ = self.out.send(record).await;
+        let has_room = |context: &mut std::task::Context<'_>| {
+            if self.outbox.lock().bytes < CHUNK_BYTES {
+                return Poll::Ready(());
+            }
+            // The outbox is emptied before the next poll.
+            context.waker().wake_by_ref();
+            Poll::Pending
+        };
+        std::future::poll_fn(has_room).await;
+        let mut outbox = self.outbox.lock();
+        outbox.bytes += match &record {
+            Record::Line(line) => line.size_bytes(),
+            Record::Warning { warning } => size_of::<Record>() + warning.len(),
+            Record::CaughtUp { .. } => 0,
+        };
+        outbox.records.push(record);
     }
 
     async fn warn(&self, warning: String) {
         self.send(Record::Warning { warning }).await;
     }
 
-    /// A node is named only to those who know of it.
-    async fn fail(&self, node: &str, has_pod: bool, why: &str) {
-        let sees_nodes = self.job.view.may_list("", "nodes", "").await;
-        if (has_pod || sees_nodes) && self.failed.lock().insert(node.into()) {
-            self.warn(format!(
-                "lines of node {node} are missing: {}",
-                if sees_nodes { why } else { "it does not respond" }
-            ))
-            .await;
+    async fn sees_nodes(&self) -> bool {
+        self.job.view.may_list("", "nodes", "").await
+    }
+
+    /// Warns once of each node. A node is named only to those who know of it.
+    async fn report(&self, node: &str, has_pod: bool, warning: String) {
+        if (has_pod || self.sees_nodes().await) && self.reported.lock().insert(node.into()) {
+            self.warn(warning).await;
         }
     }
 
-    async fn open(&self, node: String, has_pod: bool, query: Query) -> Option<Source> {
-        let path = format!("{PATH}?{}", serde_urlencoded::to_string(query).ok()?);
-        match crate::usage::call(&self.job.view, &node, &path).await {
-            Ok(body) => {
-                return Some(Source {
-                    node,
-                    lines: Lines::bounded(body, RECORD_BYTES_MAX),
-                });
+    async fn fail(&self, node: &str, has_pod: bool, why: &str) {
+        let why = if self.sees_nodes().await {
+            why
+        } else {
+            "it does not respond"
+        };
+        self.report(node, has_pod, format!("lines of node {node} are missing: {why}"))
+            .await;
+    }
+
+    async fn open(&self, node: String, has_pod: bool, query: Query) -> Result<Option<Source>> {
+        let path = format!("{PATH}?{}", serde_urlencoded::to_string(query).unwrap_or_default());
+        match NodeResponse::open(&self.job.view, &node, &path, RECORD_BYTES_MAX).await {
+            Ok(response) => Ok(Some(Source {
+                node,
+                has_pod,
+                response,
+            })),
+            Err(NodeError::Refused(error)) => Err(error),
+            Err(NodeError::Failed(why)) => {
+                self.fail(&node, has_pod, &why).await;
+                Ok(None)
             }
-            Err(error) => self.fail(&node, has_pod, &error).await,
         }
-        None
+    }
+
+    /// Returns whether a line that a node has sent is passed on.
+    async fn admits(&self, residents: &mut Residents, source: &Source, line: &mut Line) -> Result<bool> {
+        let (is_admitted, what) = match residents.judge(&self.job, line).await? {
+            Verdict::Confirmed => return Ok(true),
+            Verdict::Hidden => return Ok(false),
+            Verdict::Unconfirmed => (
+                true,
+                "nothing confirms that it has run them, because the history is off",
+            ),
+            Verdict::Refused => (
+                false,
+                "they are left out, because the history does not show that it has run them",
+            ),
+        };
+        let warning = format!("node {} has lines of pods that are not on it now: {what}", source.node);
+        self.report(&source.node, source.has_pod, warning).await;
+        Ok(is_admitted)
     }
 
     /// The next of a node's past lines. The source is lost if it breaks before the end of these.
-    async fn next_past(&self, mut source: Source, nodes: &BTreeMap<String, bool>) -> Option<(Source, Option<Line>)> {
+    async fn next_past(&self, mut source: Source, residents: &mut Residents) -> Result<Option<(Source, Option<Line>)>> {
         let node = source.node.clone();
-        while let Ok((same, Some(record))) = tokio::time::timeout(SILENCE_MAX, source.next()).await {
-            match record {
-                Record::Line(line) => return Some((same, Some(line))),
-                Record::CaughtUp { .. } => return Some((same, None)),
-                warning => self.send(warning).await,
-            }
+        let has_pod = source.has_pod;
+        while let Ok(read) = tokio::time::timeout(SILENCE_MAX, source.next()).await {
+            let (same, Some(record)) = read? else { break };
             source = same;
+            match record {
+                Record::Line(mut line) => {
+                    if self.admits(residents, &source, &mut line).await? {
+                        return Ok(Some((source, Some(line))));
+                    }
+                }
+                Record::CaughtUp { .. } => return Ok(Some((source, None))),
+                Record::Warning { warning } => {
+                    let warning = format!("node {node} says: {}", crate::excerpt(&warning, 200));
+                    self.report(&node, has_pod, warning).await;
+                }
+            }
         }
-        self.fail(&node, nodes.get(&node) == Some(&true), "its response has broken off")
-            .await;
-        None
+        self.fail(&node, has_pod, "its response has broken off").await;
+        Ok(None)
     }
 
     async fn run(&self, nodes: BTreeMap<String, bool>) -> Result<()> {
-        let (query, began) = (&self.job.filter.query, Timestamp::now());
-        let opening = Vec::from_iter(
-            nodes
-                .iter()
-                .map(|(node, has_pod)| self.open(node.clone(), *has_pod, query.clone())),
-        );
-        let mut sources = join_all(opening).await;
-        let (mut tail, mut newest) = (Tail::default(), HashMap::new());
+        let query = &self.job.filter.query;
+        let began = Timestamp::now();
+        let opening: Vec<_> = nodes
+            .iter()
+            .map(|(node, has_pod)| self.open(node.clone(), *has_pod, query.clone()))
+            .collect();
+        let mut sources = try_join_all(opening).await?;
+        let mut residents = Residents::new(&self.job);
+        let mut tail = Tail::default();
+        let mut tail_charge = self.job.view.charge();
+        let mut newest = HashMap::new();
         // `None` sorts first, so every source is read before a line goes out.
         let mut heads = BinaryHeap::from_iter((0..sources.len()).map(|at| Reverse((None::<Line>, at))));
         while let Some(Reverse((line, at))) = heads.pop() {
@@ -142,9 +229,10 @@ impl Merge {
                     Some(count) => tail.push(line, count),
                     None => self.send(Record::Line(line)).await,
                 }
+                tail_charge.raise_to(tail.size_bytes())?;
             }
             if let Some(source) = sources[at].take()
-                && let Some((source, line)) = self.next_past(source, &nodes).await
+                && let Some((source, line)) = self.next_past(source, &mut residents).await?
             {
                 sources[at] = Some(source);
                 heads.extend(line.map(|line| Reverse((Some(line), at))));
@@ -161,46 +249,49 @@ impl Merge {
         for record in tail.into_records().chain([Record::CaughtUp { caught_up: true }]) {
             self.send(record).await;
         }
-        match query.follow {
-            true => {
-                self.follow(sources.into_iter().flatten().collect(), newest, began)
-                    .await
-            }
-            false => Ok(()),
+        drop(tail_charge);
+        if query.follow {
+            let sources = sources.into_iter().flatten().collect();
+            self.follow(sources, residents, newest, began).await?;
         }
+        Ok(())
     }
 
     /// A node that is opened again goes on after its `newest` line.
     async fn follow(
         &self,
         sources: Vec<Source>,
+        mut residents: Residents,
         mut newest: HashMap<String, Timestamp>,
         began: Timestamp,
     ) -> Result<()> {
         let mut open = HashSet::<_>::from_iter(sources.iter().map(|source| source.node.clone()));
-        let (mut reading, mut opening) = (
-            FuturesUnordered::from_iter(sources.into_iter().map(Source::next)),
-            FuturesUnordered::new(),
-        );
+        let mut reading = FuturesUnordered::from_iter(sources.into_iter().map(Source::next));
+        let mut opening = FuturesUnordered::<BoxFuture<'_, (String, Result<Option<Source>>)>>::new();
         let [mut flush, mut review] = [FLUSH_EVERY, REVIEW_EVERY].map(tokio::time::interval);
         review.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut window = Window::default();
+        flush.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut window_charge = self.job.view.charge();
         loop {
             tokio::select! {
-                Some((source, record)) = reading.next() => {
+                Some(read) = reading.next() => {
+                    let (source, record) = read?;
                     if record.is_none() {
                         open.remove(&source.node);
                         continue;
                     }
-                    if let Some(Record::Line(line)) = record {
+                    if let Some(Record::Line(mut line)) = record
+                        && self.admits(&mut residents, &source, &mut line).await?
+                    {
                         newest.insert(line.node.clone(), line.time);
                         window.push(line);
                     }
                     reading.push(source.next());
                 }
-                Some((node, source)) = opening.next() => match source {
+                Some((node, source)) = opening.next() => match source? {
                     Some(source) => reading.push(Source::next(source)),
-                    None => drop(open.take::<String>(&node)),
+                    None => drop(open.take(&node)),
                 },
                 _ = review.tick() => {
                     self.job.authorize().await?;
@@ -208,11 +299,12 @@ impl Merge {
                         let after = newest.get(&node).and_then(|time| time.checked_add(Duration::from_nanos(1)).ok());
                         let query = self.job.filter.query.clone();
                         let query = Query { since: after.max(Some(began)).max(query.since), tail: None, ..query };
-                        opening.push(async move { (node.clone(), self.open(node, true, query).await) });
+                        opening.push(async move { (node.clone(), self.open(node, true, query).await) }.boxed());
                     }
                 }
-                _ = flush.tick() => {}
+                _ = flush.tick(), if window.bytes > 0 => {}
             }
+            window_charge.set(window.bytes)?;
             while let Some(line) = window.pop() {
                 self.send(Record::Line(line)).await;
             }

@@ -1,23 +1,26 @@
 //! The logs of many pods. The nodes filter them, and the API server merges what they send.
 
 mod merge;
+mod residents;
 
-use crate::history::Journal;
+use crate::history::{Depth, Journal};
 use crate::request::item;
 use crate::view::{self, Lookup, View, built_in};
 use crate::{Insight, List, Request, Result, Stream};
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{entries, text};
+use keelson_machinery::work;
 use keelson_reports::logs::{Filter, KINDS, PodFacts, Query, Record};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Up to this size of a cluster every node is asked, since any may have the logs of a pod that is gone. In a larger
 /// one the history names those nodes.
 const ASK_ALL_MAX: usize = 64;
 const NODES_MAX: usize = 1000;
-const RECORDS_PER_CHUNK: usize = 128;
+/// The number of lines in a list. Each takes ten times as much memory there as in a stream.
+const LIST_LINES_MAX: usize = 5000;
 
 /// An authorized query.
 struct Job {
@@ -45,6 +48,9 @@ impl Job {
         if query.follow && !is_stream {
             return Err(request.invalid("follow", "a list ends; get loglines/all/log instead"));
         }
+        if !is_stream {
+            query.tail = query.tail.min(Some(LIST_LINES_MAX));
+        }
         match (request.text("kind"), query.name.is_empty()) {
             ("", true) => {}
             ("", false) => query.kind = "Pod".into(),
@@ -60,7 +66,8 @@ impl Job {
         }
         let job = Job {
             view,
-            filter: Filter::new(query).map_err(ApiError::bad_request)?,
+            // The nodes match the lines.
+            filter: Filter::new(query).map_err(ApiError::bad_request)?.without_pattern(),
             journal: insight.journal.clone(),
         };
         job.authorize().await.map(|()| job)
@@ -82,16 +89,18 @@ impl Job {
             let past = match &self.journal {
                 _ if all.len() <= ASK_ALL_MAX => all.iter().map(|node| node.meta.name.clone()).collect(),
                 Some(journal) => {
-                    journal
-                        .nodes_of_deleted_pods(&query.namespace, &query.name, query.since)
-                        .await?
+                    let deleted = journal.deleted_pods(&self.view, query, Depth::AllRings).await?;
+                    deleted
+                        .into_iter()
+                        .map(|placement| placement.node)
+                        .collect::<BTreeSet<_>>()
                 }
                 None => Default::default(),
             };
             nodes.extend(past.into_iter().map(|node| (node, false)));
         }
         for pod in cluster.objects(built_in("pods")?, &query.namespace, "").await? {
-            tokio::task::coop::consume_budget().await;
+            work::step(10);
             let node = view::node_name(&pod);
             let facts = || PodFacts {
                 name: pod.meta.name.clone(),
@@ -135,7 +144,9 @@ async fn select_service(view: &View, query: &mut Query) -> Result<()> {
 
 pub async fn stream(insight: &Insight, request: &Request) -> Result<Stream> {
     let records = merge::start(Job::new(insight, request, true).await?).await?;
-    let encode = |records: Vec<Record>| {
+    let encode = |chunk: Result<Vec<Record>>| {
+        // The status has been sent, so an error becomes the last line.
+        let records = chunk.unwrap_or_else(|error| vec![Record::Warning { warning: error.message }]);
         let lines = records
             .iter()
             .map(|record| serde_json::to_string(record).map(|line| line + "\n"));
@@ -144,7 +155,7 @@ pub async fn stream(insight: &Insight, request: &Request) -> Result<Stream> {
             .map(Into::into)
             .map_err(ApiError::internal)
     };
-    Ok(records.ready_chunks(RECORDS_PER_CHUNK).map(encode).boxed())
+    Ok(records.map(encode).boxed())
 }
 
 pub async fn list(insight: &Insight, view: &View, request: &Request) -> Result<List> {
@@ -153,17 +164,25 @@ pub async fn list(insight: &Insight, view: &View, request: &Request) -> Result<L
         view.warn("logs are read in one namespace at a time".into());
         return Ok(list);
     }
-    let mut records = merge::start(Job::new(insight, request, false).await?).await?;
-    while let Some(record) = records.next().await {
+    let chunks = merge::start(Job::new(insight, request, false).await?).await?;
+    let mut records = chunks
+        .map_ok(|records| futures::stream::iter(records).map(Ok::<_, ApiError>))
+        .try_flatten();
+    while let Some(record) = records.try_next().await? {
         match record {
-            Record::Line(line) => list.items.push(item(
-                &view.namespace,
-                &format!("{}.{}", line.pod, line.time.as_nanosecond()),
-                serde_json::json!(line),
-            )),
+            Record::Line(line) => {
+                let name = format!("{}.{}", line.pod, line.time.as_nanosecond());
+                let line = item(&view.namespace, &name, serde_json::json!(line));
+                list.items.push(view.keep(line)?);
+            }
             Record::Warning { warning } => view.warn(warning),
             Record::CaughtUp { .. } => {}
         }
+    }
+    if list.items.len() == LIST_LINES_MAX {
+        view.warn(format!(
+            "a list has at most {LIST_LINES_MAX} lines: get loglines/all/log for more"
+        ));
     }
     Ok(list)
 }

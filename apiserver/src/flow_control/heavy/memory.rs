@@ -55,7 +55,11 @@ pub fn until_sent(body: Bytes) -> Bytes {
     let Some(request) = request.filter(|request| request.is_large.load(Ordering::Relaxed)) else {
         return body;
     };
-    let lane = request.lane().clone();
+    count_until_sent(body, request.lane().clone())
+}
+
+/// Counts bytes against a lane until their last reference is dropped.
+pub(super) fn count_until_sent(body: Bytes, lane: Arc<Lane>) -> Bytes {
     // It does not count against the common share: a client that never reads must cost only its own tenant.
     lane.share.bytes.fetch_add(body.len(), Ordering::Relaxed);
     Bytes::from_owner(UnsentBody { body, lane })

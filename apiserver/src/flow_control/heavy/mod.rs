@@ -13,9 +13,11 @@ mod busy;
 mod clock;
 mod lanes;
 mod memory;
+mod tenant;
 
 pub use lanes::Lanes;
 pub use memory::{hold, make_room, resize, until_sent};
+pub use tenant::Tenant;
 
 use crate::audit;
 use clock::ProcessorClock;
@@ -310,29 +312,6 @@ pub async fn move_off() {
         Poll::Pending
     })
     .await;
-}
-
-/// The tenant of a stream, whose work goes on after its request has returned.
-#[derive(Clone)]
-pub struct Tenant {
-    lanes: Arc<Lanes>,
-    limits: RequestLimits,
-}
-
-impl Tenant {
-    /// Returns the tenant of the current request.
-    pub fn current() -> Option<Tenant> {
-        let from_slice = |slice: &PollSlice| Tenant {
-            lanes: slice.request.lanes.clone(),
-            limits: slice.request.limits.clone(),
-        };
-        POLL_SLICE.try_with(from_slice).ok()
-    }
-
-    /// Runs a piece of the stream's work like a request.
-    pub async fn run<T: Send + 'static>(self, work: RequestFuture<T>) -> Result<T, ApiError> {
-        self.lanes.run(self.limits, work, || {}).await
-    }
 }
 
 #[cfg(test)]

@@ -196,3 +196,116 @@ async fn a_flood_stays_within_the_bound_and_costs_no_other_user_an_entry() {
         (1, "older entries of bulk-edits have made room")
     );
 }
+
+/// Writes an entry of each class into a namespace, with a text in it.
+async fn write_each_class(cluster: &Cluster, namespace: &str, name: &str, content: &str) {
+    let root = format!("{NAMESPACES}/{namespace}");
+    // A new user each time, so that no limit on one user's rate applies.
+    let user = cluster.user(name, &["system:masters"]);
+    let controller = cluster.user("system:kube-controller-manager", &["system:masters"]);
+    let config_maps = format!("{root}/configmaps");
+    user.create(&config_maps, config_map(name, json!({"a": content}))).await;
+    controller
+        .create(&config_maps, config_map(&format!("{name}-copy"), json!({"a": content})))
+        .await;
+    let event = json!({"metadata": {"name": name}, "involvedObject": {"namespace": namespace}, "message": content});
+    user.create(&format!("{root}/events"), event).await;
+    place(&user, namespace, name, "a", json!({"message": content})).await;
+    remove_pod(&user, namespace, name).await;
+}
+
+#[tokio::test]
+async fn in_every_ring_only_the_namespace_that_holds_the_most_loses_entries() {
+    use rand::SeedableRng;
+    use rand::distr::{Alphanumeric, SampleString};
+    const BOUND: usize = 1 << 20;
+    let cluster = start_with(tempfile::tempdir().unwrap(), |options| {
+        options.insight.history_bytes = BOUND
+    })
+    .await;
+    let admin = cluster.admin();
+    let mut random = rand::rngs::StdRng::seed_from_u64(1);
+    create_namespace(&admin, "quiet").await;
+    write_each_class(&cluster, "quiet", "first", "text").await;
+    for round in 0..40 {
+        let noise = Alphanumeric.sample_string(&mut random, 20_000);
+        write_each_class(&cluster, "default", &format!("noise{round}"), &noise).await;
+        if round == 3 {
+            write_each_class(&cluster, "quiet", "second", "text").await;
+        }
+    }
+    let quiet = list(&admin, "namespaces/quiet/changes?show=all&content=true").await;
+    assert_eq!(quiet["gaps"], json!([]));
+    assert_eq!(items(&quiet["items"]).len(), 1 + 2 * 6);
+    assert!(
+        items(&quiet["items"])
+            .iter()
+            .all(|change| change["before"].is_object() || change["after"].is_object())
+    );
+    let gaps = list(&admin, "namespaces/default/changes?show=all").await["gaps"].to_string();
+    for ring in ["of edits", "of activity", "of events"] {
+        assert!(gaps.contains(ring), "{gaps}");
+    }
+    assert!(blocks(&cluster).await.iter().map(|kv| kv.value.len()).sum::<usize>() < BOUND);
+}
+
+#[tokio::test]
+async fn an_erasure_removes_the_content_of_one_object_and_needs_its_own_right() {
+    let cluster = start().await;
+    let admin = cluster.admin();
+    admin
+        .create(CONFIG_MAPS, config_map("leak", json!({"a": "hunter2"})))
+        .await;
+    admin
+        .create(CONFIG_MAPS, config_map("other", json!({"a": "harmless"})))
+        .await;
+    admin
+        .merge(&format!("{CONFIG_MAPS}/leak"), json!({"data": {"a": "gone"}}))
+        .await;
+    admin.create("/api/v1/nodes", named("Node", "n")).await;
+    let stored = async || {
+        let mut text = String::new();
+        for block in blocks(&cluster).await {
+            for part in records(&block.value) {
+                text += &zstd::decode_all(part.payload.bytes().unwrap())
+                    .unwrap()
+                    .escape_ascii()
+                    .to_string();
+            }
+        }
+        ["hunter2", "harmless"].map(|word| text.contains(word))
+    };
+    let changes = format!("{ROOT}/namespaces/default/changes");
+    let leak = format!("{changes}?kind=cm&name=leak");
+    let rule = |groups| json!({"apiGroups": groups, "resources": ["*"], "verbs": ["*"]});
+    let editor = user_with(&cluster, "default", "editor", rule(json!([""]))).await;
+    let owner = user_with(&cluster, "default", "owner", rule(json!(["*"]))).await;
+    editor.delete(&leak).await.refusal(403);
+    owner.delete(&format!("{changes}?kind=node")).await.refusal(403);
+    owner.delete(&format!("{ROOT}/changes?kind=cm")).await.refusal(403);
+    owner.delete(&changes).await.assert_refused(400, "name the kind");
+    owner
+        .delete_with(&leak, json!({"dryRun": ["All"]}))
+        .await
+        .assert_refused(400, "no body");
+    assert_eq!(owner.delete(&format!("{leak}&dryRun=All")).await.ok()["erased"], 2);
+    assert_eq!(stored().await, [true, true]);
+
+    assert_eq!(owner.delete(&leak).await.ok()["erased"], 2);
+    assert_eq!(stored().await, [false, true]);
+    let erased = [
+        "admin update (the content is erased)",
+        "admin create (the content is erased)",
+    ];
+    assert_eq!(
+        rows(&owner, "changes?kind=cm&name=leak", "/user /action /summary").await,
+        erased
+    );
+    assert_eq!(
+        rows(&owner, "changes?name=other&content=true", "/after/data/a").await,
+        ["harmless"]
+    );
+    assert_eq!(owner.delete(&leak).await.ok()["erased"], 0);
+    admin.delete(&format!("{ROOT}/changes?kind=cm")).await.ok();
+    assert_eq!(stored().await, [false, false]);
+}

@@ -1,8 +1,12 @@
 //! `insight.keelson.io` without nodes. `cluster/tests/machines/insight` has what needs them.
 
+mod costs;
 mod history;
+mod kubelet;
+mod owners;
 mod problems;
 mod rights;
+mod workers;
 
 use super::harness::{Cluster, Store, TABLE, User, names, until};
 use super::*;
@@ -17,6 +21,7 @@ async fn start_with(dir: tempfile::TempDir, change: impl FnOnce(&mut Options)) -
     Cluster::start_with(dir, Store::Embedded, |options| {
         options.insight.parts = Part::ALL.map(|(_, part)| part).into();
         options.insight.history_bytes = 64 << 20;
+        options.kubelet.ca = None;
         change(options);
     })
     .await
@@ -66,6 +71,39 @@ async fn place(admin: &User, namespace: &str, name: &str, node: &str, status: Va
     admin
         .merge(&format!("{path}/{name}/status"), json!({"status": status}))
         .await;
+}
+
+/// Creates a namespace in which pods can be created.
+async fn create_namespace(admin: &User, name: &str) {
+    admin.create(NAMESPACES, named("Namespace", name)).await;
+    let accounts = format!("{NAMESPACES}/{name}/serviceaccounts");
+    admin.create(&accounts, named("ServiceAccount", "default")).await;
+}
+
+/// Returns a user who has this rule in a namespace, which must allow `get` on the pod `web-h-1`.
+async fn user_with(cluster: &Cluster, namespace: &str, name: &str, rule: Value) -> User {
+    let rbac = format!("/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}");
+    let role = json!({"metadata": {"name": name}, "rules": [rule]});
+    let binding = json!({
+        "metadata": {"name": name}, "roleRef": {"kind": "Role", "name": name}, "subjects": [{"kind": "User", "name": name}],
+    });
+    cluster.admin().create(&format!("{rbac}/roles"), role).await;
+    cluster.admin().create(&format!("{rbac}/rolebindings"), binding).await;
+    let user = cluster.user(name, &["system:authenticated"]);
+    let pod = format!("{NAMESPACES}/{namespace}/pods/web-h-1");
+    until("the binding applies", async || user.get(&pod).await.code != 403).await;
+    user.until_code(&format!("{ROOT}/problems"), 200).await;
+    user
+}
+
+fn view_rule() -> Value {
+    json!({"apiGroups": ["", "apps"], "resources": ["*"], "verbs": ["get", "list"]})
+}
+
+/// Deletes a pod at once.
+async fn remove_pod(admin: &User, namespace: &str, name: &str) {
+    let path = format!("{NAMESPACES}/{namespace}/pods/{name}");
+    admin.delete_with(&path, json!({"gracePeriodSeconds": 0})).await.ok();
 }
 
 fn ready() -> Value {

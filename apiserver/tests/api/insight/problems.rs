@@ -128,7 +128,8 @@ async fn receiver() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
 async fn receivers_hear_of_a_problem_and_of_its_end_across_a_restart() {
     let ((manager, mut alerts), (webhook, mut posts)) = (receiver().await, receiver().await);
     let configure = |options: &mut Options| {
-        (options.insight.alertmanagers, options.insight.webhooks) = (vec![manager.clone()], vec![webhook.clone()]);
+        (options.insight.alertmanagers, options.insight.webhooks) =
+            (vec![manager.clone().into()], vec![webhook.clone().into()]);
         options.insight.notify_every = Duration::from_millis(50);
     };
     let c = start_with(tempfile::tempdir().unwrap(), configure).await;

@@ -1,9 +1,11 @@
 //! `keelson history`.
 
 use super::print;
-use super::session::ScopeArgs;
+use super::session::{ScopeArgs, Session, failure};
+use keelson_client::untyped::send;
 use keelson_machinery::tree::text;
 use keelson_stdx::failure::Result;
+use serde_json::json;
 
 #[derive(clap::Args)]
 pub struct HistoryArgs {
@@ -31,6 +33,15 @@ pub struct HistoryArgs {
     /// Show at most this many of the newest changes
     #[arg(long, value_name = "COUNT", default_value = "500")]
     limit: std::num::NonZeroUsize,
+    /// Erase the stored versions of the object, or of all objects of the kind. Who changed them, and when, stays
+    #[arg(long, requires = "object", conflicts_with_all = ["diff", "from", "to", "limit"])]
+    erase: bool,
+    /// With --erase, do not ask for confirmation
+    #[arg(short, long, requires = "erase")]
+    yes: bool,
+    /// With --erase, count the changes without erasing them
+    #[arg(long, requires = "erase", conflicts_with = "yes")]
+    dry_run: bool,
     #[command(flatten)]
     scope: ScopeArgs,
 }
@@ -39,18 +50,20 @@ pub async fn run(args: &HistoryArgs) -> Result<()> {
     let object = args.object.as_deref().unwrap_or_default();
     let (kind, name) = object.split_once('/').unwrap_or((object, ""));
     let session = args.scope.connect(!name.is_empty())?;
-    let [from, to] =
-        [args.from, args.to].map(|revision| revision.map_or(String::new(), |revision| revision.to_string()));
-    let parameters = [
+    let selection = [
         ("kind", kind),
         ("name", name),
         ("since", &args.since),
         ("user", &args.user),
         ("show", &args.show),
-        ("from", &from),
-        ("to", &to),
-        ("content", &args.diff.to_string()),
     ];
+    if args.erase {
+        return erase(&session, args, &selection).await;
+    }
+    let [from, to] =
+        [args.from, args.to].map(|revision| revision.map_or(String::new(), |revision| revision.to_string()));
+    let content = args.diff.to_string();
+    let parameters = [&selection[..], &[("from", &from), ("to", &to), ("content", &content)]].concat();
     let list = session.list_in_scope("changes", &parameters, args.limit.get()).await?;
     if list["metadata"]["continue"].is_string() {
         print::warning("there are older changes: raise --limit, or name an object");
@@ -75,5 +88,45 @@ pub async fn run(args: &HistoryArgs) -> Result<()> {
             }
         }
     });
+    Ok(())
+}
+
+async fn erase(session: &Session, args: &HistoryArgs, selection: &[(&str, &str)]) -> Result<()> {
+    let request = async |dry_run: &str| {
+        let path = session.path("changes", &[selection, &[("dryRun", dry_run)]].concat());
+        let status = send(&session.client, http::Method::DELETE, &path, None).await;
+        let status = status.map_err(|error| failure("changes", &error))?;
+        Result::<u64>::Ok(status["erased"].as_u64().unwrap_or_default())
+    };
+    let describe = |count: u64| {
+        let changes = if count == 1 { "change" } else { "changes" };
+        let object = args.object.as_deref().unwrap_or_default();
+        let scope = match session.namespace.as_str() {
+            "" => "all namespaces".to_owned(),
+            namespace => format!("namespace {namespace}"),
+        };
+        format!("the content of {count} {changes} of {object} in {scope}")
+    };
+    let mut count = request("All").await?;
+    let is_wanted = count > 0 && !args.dry_run;
+    if is_wanted {
+        if !args.yes {
+            let question = format!("Erase {}? This cannot be undone.", describe(count));
+            session.confirm(&question, "nothing was erased; --yes erases without asking")?;
+        }
+        count = request("").await?;
+    }
+    if session.is_json {
+        keelson_print::println!("{:#}", json!({"changes": count, "erased": is_wanted}));
+    } else if count == 0 {
+        print::line("there is nothing to erase");
+    } else if is_wanted {
+        print::line(&format!(
+            "erased {}; earlier snapshots and backups still have it",
+            describe(count)
+        ));
+    } else {
+        print::line(&format!("would erase {}", describe(count)));
+    }
     Ok(())
 }

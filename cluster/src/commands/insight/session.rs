@@ -10,6 +10,7 @@ use keelson_machinery::meta;
 use keelson_machinery::tree::{items, text};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
+use std::io::IsTerminal;
 use std::path::PathBuf;
 
 #[derive(Args)]
@@ -227,6 +228,20 @@ impl Session {
                 .iter()
                 .all(|item| meta::name(item) != self.namespace)
         })
+    }
+
+    /// Asks the user, and fails with `refusal` unless the reply is yes.
+    pub fn confirm(&self, question: &str, refusal: &str) -> Result<()> {
+        let mut reply = String::new();
+        if !self.is_json {
+            let separator = if std::io::stdin().is_terminal() { " " } else { "\n" };
+            keelson_print::eprint!("{question} [y/N]{separator}");
+            std::io::stdin().read_line(&mut reply).context(|| "read the reply")?;
+        }
+        match reply.trim().to_lowercase().as_str() {
+            "y" | "yes" => Ok(()),
+            _ => Err(Failure::new(refusal)),
+        }
     }
 
     /// Prints a list as JSON, or passes its items to `as_text`. That there are none goes to standard error.

@@ -9,7 +9,6 @@ use keelson_machinery::meta;
 use keelson_machinery::tree::{self, items, text};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
-use std::io::IsTerminal;
 
 /// Writes that lose a race against a change of the status.
 const ATTEMPTS_MAX: usize = 10;
@@ -43,7 +42,8 @@ pub async fn run(args: &UndoArgs) -> Result<()> {
     }
     if is_wanted {
         if !args.yes {
-            confirm(&session, &format!("Put version {} of {object} back?", version.revision))?;
+            let question = format!("Put version {} of {object} back?", version.revision);
+            session.confirm(&question, "nothing was changed; --yes puts it back without asking")?;
         }
         version.write(&session, Some(&shown)).await?;
     }
@@ -57,21 +57,6 @@ pub async fn run(args: &UndoArgs) -> Result<()> {
         _ => {}
     }
     Ok(())
-}
-
-fn confirm(session: &Session, question: &str) -> Result<()> {
-    let mut reply = String::new();
-    if !session.is_json {
-        keelson_print::eprint!(
-            "{question} [y/N]{}",
-            if std::io::stdin().is_terminal() { " " } else { "\n" }
-        );
-        std::io::stdin().read_line(&mut reply).context(|| "read the reply")?;
-    }
-    match reply.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::new("nothing was changed; --yes puts it back without asking")),
-    }
 }
 
 /// What a user decides of an object.

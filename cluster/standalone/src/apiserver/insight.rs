@@ -6,6 +6,7 @@ use keelson_api_common::config_file;
 use keelson_insight::{Options, Part};
 use keelson_machinery::quantity::Quantity;
 use keelson_scheduler::offline::Simulator;
+use keelson_stdx::Secret;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -26,11 +27,11 @@ pub struct InsightArgs {
     history_size: usize,
     /// Base URL of an Alertmanager to send problems to. It can be repeated. Only Keelson has this flag
     #[arg(long, value_name = "URL", value_parser = url)]
-    problems_alertmanager: Vec<String>,
+    problems_alertmanager: Vec<Secret>,
     /// URL to send new and resolved problems to, in the format of Alertmanager's webhook. It can be repeated. Only
     /// Keelson has this flag
     #[arg(long, value_name = "URL", value_parser = url)]
-    problems_webhook: Vec<String>,
+    problems_webhook: Vec<Secret>,
     /// Time between checks for problems to send. Only Keelson has this flag
     #[arg(long, default_value = "15s", value_parser = keelson_stdx::duration::parse)]
     problems_interval: Duration,
@@ -43,7 +44,7 @@ fn history_bytes(text: &str) -> Result<usize, &'static str> {
         .ok_or("use a size from 1Mi to 1Gi")
 }
 
-fn url(text: &str) -> Result<String, &'static str> {
+fn url(text: &str) -> Result<Secret, &'static str> {
     let is_valid = |url: http::Uri| {
         matches!(url.scheme_str(), Some("http" | "https"))
             && url.authority().is_some_and(|host| !host.as_str().contains('@'))

@@ -56,7 +56,7 @@ impl Gatherer {
         while let Some(Reverse((_, at, line))) = heads.pop().filter(|_| is_wanted()) {
             line.into_iter().for_each(&mut *take);
             let source = &mut sources[at];
-            if let Some(line) = source.next(&self.roots, &self.filter) {
+            if let Some(line) = source.next(&self.roots, &self.filter, is_wanted) {
                 heads.push(Reverse((line.time, at, Some(line))));
             } else if let Some(Some(offsets)) = self.pods.get_mut(&source.pod_dir) {
                 offsets.insert(source.id.clone(), source.offset);
@@ -165,5 +165,25 @@ mod tests {
         write("live/n_a_1/c/0.log", &[(7, "stdout F seven")]);
         std::fs::rename(at("live/n_a_1"), at("gone/n_a_1")).unwrap();
         assert_eq!([read(), read()], ["a:seven", ""]);
+    }
+
+    #[test]
+    fn a_search_without_a_match_ends_with_its_client() {
+        let directory = tempfile::tempdir().unwrap();
+        let container = directory.path().join("n_a_1/c");
+        std::fs::create_dir_all(&container).unwrap();
+        let lines = "2020-01-01T00:00:00Z stdout F hay\n".repeat(1000) + "2020-01-01T00:00:01Z stdout F needle\n";
+        std::fs::write(container.join("0.log"), lines).unwrap();
+        let query = Query {
+            namespace: "n".into(),
+            grep: "needle".into(),
+            ..Query::default()
+        };
+        let roots = [directory.path().into(), directory.path().join("gone")];
+        let mut gatherer = Gatherer::new(Filter::new(query).unwrap(), roots);
+        let checks = std::cell::Cell::new(0);
+        let is_wanted = || checks.replace(checks.get() + 1) < 10;
+        gatherer.read(&|_| None, &is_wanted, &mut |line| panic!("it has read on to {line:?}"));
+        assert!(checks.get() <= 12);
     }
 }

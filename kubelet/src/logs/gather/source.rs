@@ -54,11 +54,11 @@ impl Source {
         }
     }
 
-    /// The next line that `filter` takes. After the last one the file is closed.
-    pub fn next(&mut self, roots: &[PathBuf], filter: &Filter) -> Option<Line> {
+    /// The next line that `filter` takes. After the last one, or when `is_wanted` fails, the file is closed.
+    pub fn next(&mut self, roots: &[PathBuf], filter: &Filter, is_wanted: &dyn Fn() -> bool) -> Option<Line> {
         let mut reader = self.reader.take().or_else(|| self.reopen(roots))?;
         let (mut raw, mut content) = (Vec::new(), Vec::new());
-        loop {
+        while is_wanted() {
             let (time, is_stderr) = self.read_line(&mut reader, &mut raw, &mut content, filter.query.follow)?;
             let message = String::from_utf8_lossy(&content);
             if filter.takes(time, &message) {
@@ -67,6 +67,7 @@ impl Source {
                 return Some(Line {
                     time,
                     pod: self.pod.clone(),
+                    uid: self.pod_dir.rsplit('_').next().unwrap_or_default().into(),
                     container: self.id.0.clone(),
                     node: String::new(),
                     stream: stream.into(),
@@ -74,6 +75,7 @@ impl Source {
                 });
             }
         }
+        None
     }
 
     /// It may have been rotated or archived since it was found.

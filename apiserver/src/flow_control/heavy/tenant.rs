@@ -1,0 +1,90 @@
+//! Charges the work and the memory of a stream to its tenant, after the stream's request has returned.
+
+use super::memory::count_until_sent;
+use super::{Lane, Lanes, POLL_SLICE, PollSlice, RequestFuture, RequestLimits, WakeSignal, overloaded};
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use keelson_machinery::status::ApiError;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Waker};
+
+type BodyStream = BoxStream<'static, Result<Bytes, ApiError>>;
+
+/// The tenant of a request.
+#[derive(Clone)]
+pub struct Tenant {
+    lanes: Arc<Lanes>,
+    limits: RequestLimits,
+    /// It is looked up when it is first needed. A lane lasts as long as somebody refers to it.
+    lane: OnceLock<Arc<Lane>>,
+}
+
+impl Tenant {
+    /// Returns the tenant of the current request.
+    pub fn current() -> Option<Tenant> {
+        let from_slice = |slice: &PollSlice| Tenant {
+            lanes: slice.request.lanes.clone(),
+            limits: slice.request.limits.clone(),
+            lane: slice.request.lane.clone(),
+        };
+        POLL_SLICE.try_with(from_slice).ok()
+    }
+
+    /// Returns the tenant's name.
+    pub fn name(&self) -> &str {
+        &self.limits.tenant
+    }
+
+    fn lane(&self) -> &Arc<Lane> {
+        self.lane.get_or_init(|| self.lanes.lane(&self.limits))
+    }
+
+    /// Counts bytes against the tenant. It fails with 429, and counts none, if the tenant would hold too many.
+    ///
+    /// They do not count against the common share: a stream may last for days, and must cost only its own tenant.
+    pub fn add_held_bytes(&self, bytes: usize) -> Result<(), ApiError> {
+        let share = &self.lane().share;
+        if share.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > share.bytes_max && !self.limits.is_exempt {
+            self.remove_held_bytes(bytes);
+            return Err(overloaded());
+        }
+        Ok(())
+    }
+
+    /// Stops counting bytes that [`Tenant::add_held_bytes`] has counted.
+    pub fn remove_held_bytes(&self, bytes: usize) {
+        self.lane().share.bytes.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    /// Runs a piece of a stream's work like a request.
+    pub async fn run<T: Send + 'static>(self, work: RequestFuture<T>) -> Result<T, ApiError> {
+        self.lanes.run(self.limits, work, || {}).await
+    }
+
+    /// Runs each poll of a body like a request, and counts each of its pieces until it has been sent. A body that waits
+    /// is no request in progress.
+    pub fn run_body(self, body: BodyStream) -> BodyStream {
+        let woken = Arc::new(WakeSignal::default());
+        let pieces = futures::stream::try_unfold((self, body, woken), |(tenant, mut body, woken)| async move {
+            loop {
+                let waker = Waker::from(woken.clone());
+                let poll = async move { Ok((body.poll_next_unpin(&mut Context::from_waker(&waker)), body)) };
+                let polled;
+                (polled, body) = tenant.clone().run(Box::pin(poll)).await?;
+                match polled {
+                    Poll::Pending => woken.0.notified().await,
+                    Poll::Ready(None) => return Ok(None),
+                    Poll::Ready(Some(piece)) => {
+                        let piece = count_until_sent(piece?, tenant.lane().clone());
+                        return Ok(Some((piece, (tenant, body, woken))));
+                    }
+                }
+                // A body that wakes itself would otherwise keep the thread.
+                tokio::task::coop::consume_budget().await;
+            }
+        });
+        pieces.boxed()
+    }
+}
