@@ -25,6 +25,11 @@ const PLUMBING: &[(&str, &[&str])] = &[
     // `keelson_process::program` says why.
     (r"\.exec\(\)|execve", &["cluster/process/src/program.rs"]),
     (r"connect_with_connector", &["base/grpc/"]),
+    // The library's default limits of HTTP/2 close the connections of honest peers.
+    (
+        r"(http2|h2|h2::server|h2::client|auto)::(Builder::new|handshake)|transport::Server|axum::serve\b|_window_size\(",
+        &["base/net/src/http2/", "base/grpc/"],
+    ),
     (
         r"client::conn::http|client::legacy",
         &[
@@ -408,5 +413,87 @@ fn one_crate_is_tested_with_the_features_of_the_workspace() {
             fewer.is_empty(),
             "{package} alone compiles {fewer:#?} again: give them the workspace's features in cluster/tests/features"
         );
+    }
+}
+
+/// Why the value that a file of the binary reads from the API lets no other user change a machine.
+enum Trust {
+    /// The control plane signs or seals it. The case `trust` of the test `machines` forges each of these.
+    Signed,
+    /// Only those can write it who are administrators anyway: Secrets in `kube-system`, and roles.
+    Administrators,
+    /// It is a Node, whose writers may remove the machine from the cluster, or it names a server that TLS verifies.
+    Membership,
+    /// It is shown, or decides only what is written to the API, or when.
+    ChangesNoMachine,
+}
+
+/// The files below `cluster/src` that read from the API.
+const API_READERS: &[(Trust, &[&str])] = &[
+    (
+        Trust::Signed,
+        &[
+            "components/cluster_settings.rs",
+            "components/control_plane/manage.rs",
+            "components/node_commands/",
+            "operations/cluster_settings.rs",
+            "operations/join/discovery.rs",
+            "operations/membership/keys.rs",
+            "operations/membership/roster.rs",
+            "state/pki/keyring.rs",
+        ],
+    ),
+    (
+        Trust::Administrators,
+        &[
+            "operations/backup/s3.rs",
+            "operations/join/access.rs",
+            "operations/join/preset.rs",
+        ],
+    ),
+    (
+        Trust::Membership,
+        &[
+            "components/api_balancer/",
+            "components/removal.rs",
+            "operations/join/checks.rs",
+            "operations/join/enroll.rs",
+            "operations/join/repair.rs",
+            "operations/leave/",
+            "operations/membership/leave.rs",
+        ],
+    ),
+    (
+        Trust::ChangesNoMachine,
+        &[
+            "commands/",
+            "components/addons.rs",
+            "components/bootstrap_objects.rs",
+            "components/control_plane/withdraw.rs",
+            "components/datastore_health.rs",
+            "components/dns_objects.rs",
+            "components/load_balancer.rs",
+            "components/local_volumes.rs",
+            "components/manifests.rs",
+            "components/monitoring/",
+            "operations/convert.rs",
+            "operations/join/tokens.rs",
+            "operations/objects.rs",
+            "operations/rollout/mod.rs",
+            "operations/rotation.rs",
+            "operations/upgrade/order.rs",
+        ],
+    ),
+];
+
+/// Many users may write ConfigMaps and Nodes. Whoever adds a reader must say why they cannot change a machine with it.
+#[test]
+fn every_value_from_the_api_has_a_reason_to_be_trusted() {
+    let readers = occurrences(
+        r"untyped::(get|send|wait_for)|Informer::new|Pages::new|await_condition|own_node\(|\.json::<|Api::",
+    );
+    for reader in readers.iter().filter_map(|name| name.strip_prefix("cluster/src/")) {
+        let is_listed = |(_, files): &(Trust, &[&str])| files.iter().any(|file| reader.starts_with(file));
+        assert!(API_READERS.iter().any(is_listed), "add {reader} to API_READERS");
     }
 }

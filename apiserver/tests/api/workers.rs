@@ -14,6 +14,7 @@ fn as_up_does(options: &mut Options) {
     options.access.administrators = Some(ADMINISTRATORS.into());
     options.access.workers = Some(Workers {
         own_node: "master".into(),
+        without_renewal: ["shut-out".into()].into(),
         has_foreign_cni: false,
         pod_ranges: vec!["10.244.0.0/16".parse().unwrap()],
         service_ranges: options.service_cidrs.clone(),

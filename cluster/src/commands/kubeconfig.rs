@@ -39,7 +39,7 @@ enum Command {
 }
 
 pub fn run(args: &KubeconfigArgs) -> Result<()> {
-    let Rollout { layout, state } = Rollout::open(&args.name.name)?;
+    let Rollout { layout, state, .. } = Rollout::open(&args.name.name)?;
     let (user, groups, name) = match &args.command {
         Some(Command::Create { user, groups }) => (
             &**user,

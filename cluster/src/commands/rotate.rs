@@ -30,6 +30,9 @@ pub enum Certificate {
         /// without this flag to finish
         #[arg(long)]
         keep_old: bool,
+        /// Leave this worker out. It gets no new certificate, so the rotation shuts it out. It can be repeated
+        #[arg(long, value_name = "NAME", value_parser = crate::state::config::parsers::parse_name)]
+        skip_node: Vec<String>,
     },
 }
 
@@ -42,8 +45,13 @@ pub enum Secrets {
 }
 
 pub fn certificate(args: &Args<Certificate>) -> Result<()> {
-    if let Certificate::RotateCa { keep_old } = args.command {
-        return block_on(async { KeyRotation::begin(&args.name.name).await?.rotate_ca(keep_old).await });
+    if let Certificate::RotateCa { keep_old, skip_node } = &args.command {
+        return block_on(async {
+            KeyRotation::begin(&args.name.name)
+                .await?
+                .rotate_ca(*keep_old, skip_node)
+                .await
+        });
     }
     let layout = Layout::new(&args.name.name)?;
     let files = Pki::of(&layout).in_use(data_directory::existing(&layout)?.role);
@@ -70,7 +78,7 @@ pub fn secrets(args: &Args<Secrets>) -> Result<()> {
     if let Secrets::RotateKeys = args.command {
         block_on(async { KeyRotation::begin(&args.name.name).await?.rotate_secret_key().await })?;
     }
-    let Rollout { layout, state } = Rollout::open(&args.name.name)?;
+    let Rollout { layout, state, .. } = Rollout::open(&args.name.name)?;
     let has_own_file = state
         .apiserver_args
         .iter()

@@ -16,12 +16,15 @@ pub struct UpgradeArgs {
     /// control-plane node
     #[arg(long)]
     all: bool,
+    /// With --all, leave this worker as it is. It can be repeated
+    #[arg(long, value_name = "NAME", requires = "all", value_parser = crate::state::config::parsers::parse_name)]
+    skip_node: Vec<String>,
 }
 
 pub fn run(args: &UpgradeArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
     if args.all {
-        upgrade::all_machines(&layout, args.check)
+        upgrade::all_machines(&layout, args.check, &args.skip_node)
     } else {
         upgrade::this_machine(&layout, args.check)
     }

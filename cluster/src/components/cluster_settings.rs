@@ -1,15 +1,16 @@
 //! Keeps the cluster's [`ClusterSettings`] the same on every machine, through a ConfigMap that the first token creates.
 //!
 //! A master whose facts are of a later generation publishes them. Any other machine that differs restarts with the
-//! published ones. Control-plane nodes take turns, under the Lease of upgrades, and every node keeps its sockets.
+//! published ones, if they are signed. Control-plane nodes take turns, under the Lease of upgrades, and every node keeps its sockets.
 
 use super::{Context, Exit};
-use crate::operations::cluster_settings::{NAME, parse, publish};
+use crate::operations::cluster_settings::{NAME, may_replace, publish, verify};
 use crate::operations::upgrade::order;
 use crate::state::{ClusterSettings, State};
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelson_client::{Api, Informer, ListParams};
 use keelson_stdx::failure::Result;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,6 +18,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 const TURN_RETRY: Duration = Duration::from_millis(250);
+/// The pause after a repair of the ConfigMap. Whoever has changed it may do so again at once.
+const REPAIR_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a repair that has failed.
+const REPAIR_RETRY: Duration = Duration::from_secs(10);
 
 pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
     let own = ctx.clone();
@@ -56,17 +61,20 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
         .map_or_else(|| ctx.node_client("keelson"), |master| master.admin.clone());
     let api = Api::<ConfigMap>::namespaced(ctx.reporting("settings", client.clone()), "kube-system");
     let maps = Informer::new(api, ListParams::fields(format!("metadata.name={NAME}"))).run(stop);
-    let (sender, mut published) = watch::channel(String::new());
+    let (sender, mut published) = watch::channel(Value::Null);
     maps.on_event(move |event| {
-        let text = event.object().data.as_ref().and_then(|data| data.get("facts"));
-        sender.send_replace(text.cloned().unwrap_or_default());
+        sender.send_replace(json!(event.object().data));
     });
     let own = &ctx.state.cluster;
     while published.changed().await.is_ok() {
-        let parsed = parse(&published.borrow_and_update()).ok();
-        // Ranges are only ever added, so others are a mistaken edit.
-        let current = parsed.filter(|facts| facts.generation >= own.generation && facts.keeps_ranges_of(own));
-        match current.map(|facts| with_own_sans(facts, &ctx.state)) {
+        let signed = verify(&ctx.keys.read_ca()?, &published.borrow_and_update());
+        let why = signed
+            .as_ref()
+            .err()
+            .map_or("its settings are outdated".into(), ToString::to_string);
+        let current = signed.ok().filter(|facts| facts.generation >= own.generation);
+        let current = current.map(|facts| with_own_sans(facts, &ctx.state));
+        match current.filter(|facts| may_replace(facts, own)) {
             Some(facts) if facts == *own => {}
             Some(cluster) => {
                 // A node that is still starting serves nobody, and may need the new settings to become ready.
@@ -86,8 +94,16 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
                 ctx.exit
                     .send_replace(Some(Exit::Restart("the cluster's settings have changed".into())));
             }
-            None if ctx.state.is_master() => publish(&client, own).await?,
-            None => tracing::warn!("ignoring ConfigMap kube-system/{NAME}, which is outdated or invalid"),
+            None if ctx.state.is_master() => {
+                tracing::info!(why, "publishing this node's settings in ConfigMap kube-system/{NAME}");
+                if let Err(error) = publish(&client, &ctx.keys, own).await {
+                    tracing::warn!(%error, "publish the cluster's settings");
+                    published.mark_changed();
+                    tokio::time::sleep(REPAIR_RETRY).await;
+                }
+                tokio::time::sleep(REPAIR_PAUSE).await;
+            }
+            None => tracing::warn!(why, "ignoring ConfigMap kube-system/{NAME}"),
         }
     }
     Ok(())

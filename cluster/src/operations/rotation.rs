@@ -5,8 +5,11 @@
 
 use super::rollout::Rollout;
 use super::rollout::command::Action;
+use crate::host::api::NODES;
 use crate::state::pki::keyring::{self, Keyring, Rotation};
+use crate::state::pki::signature::digest;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use keelson_client::untyped;
 use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
 use serde_json::Value;
@@ -39,7 +42,15 @@ impl KeyRotation {
         self.keyring
             .publish(&self.rollout.client()?, &self.rollout.layout, &mut self.map)
             .await?;
-        let done = self.rollout.run(&machines, &Action::Keys, WORKERS_AT_ONCE).await;
+        let ca_sha256 = self
+            .keyring
+            .rotation
+            .as_ref()
+            .map(|rotation| digest(&rotation.bundle()));
+        let done = self
+            .rollout
+            .run(&machines, &Action::Keys, ca_sha256, WORKERS_AT_ONCE)
+            .await;
         done.map_err(|error| Failure::new(format!("{error}. The rotation is not finished: run the command again")))
     }
 
@@ -60,21 +71,38 @@ impl KeyRotation {
             .await
     }
 
-    /// Replaces the CA on all machines. With `keep_old`, it stops while the old CA is still trusted.
-    pub async fn rotate_ca(mut self, keep_old: bool) -> Result<()> {
+    /// Replaces the CA on all machines. With `keep_old`, it stops while the old CA is still trusted. The
+    /// `skipped_nodes` get no new certificate, also if a later run finishes the rotation.
+    pub async fn rotate_ca(mut self, keep_old: bool, skipped_nodes: &[String]) -> Result<()> {
         let is_new = matches!(self.keyring.rotation, None | Some(Rotation::Done { .. }));
+        self.rollout.skipped_nodes = self.keyring.nodes_without_renewal();
+        let is_signing = matches!(self.keyring.rotation, Some(Rotation::Signing { .. }));
+        for name in skipped_nodes {
+            if self.rollout.skipped_nodes.insert(name.clone()) && is_signing {
+                println!(
+                    "warning: node {name:?} may have a certificate of the new CA already; to shut it out, rotate once more"
+                );
+            }
+            if untyped::get(&self.rollout.client()?, &format!("{NODES}/{name}"))
+                .await?
+                .is_null()
+            {
+                println!("warning: there is no Node {name:?}; a machine with a certificate of that name is left out");
+            }
+        }
         let machines = self.rollout.machines(true).await?;
         if is_new
             && !keep_old
             && let Some(name) = machines.foreign.first()
         {
             return Err(Failure::new(format!(
-                "node {name:?} runs another kubelet: pass --keep-old, give it the new CA and a certificate, then run this again"
+                "node {name:?} runs another kubelet: pass --keep-old, give it the new CA and a certificate, then run this again; `--skip-node {name}` leaves it out"
             )));
         }
         if is_new {
             self.keyring.rotate_ca(&self.rollout.layout)?;
         }
+        self.keyring.skipped_nodes.clone_from(&self.rollout.skipped_nodes);
         if matches!(self.keyring.rotation, Some(Rotation::Trusted { .. })) {
             self.step("1 of 3: all machines trust the new CA too", true).await?;
             self.keyring.rotate_ca(&self.rollout.layout)?;
@@ -91,6 +119,9 @@ impl KeyRotation {
         println!(
             "the CA is new. Earlier kubeconfigs and join lines are void; `keelson kubeconfig` prints a new one. Make a backup now"
         );
+        for name in &self.keyring.skipped_nodes {
+            println!("node {name:?} is shut out: delete its Node, or run the line of `keelson token create` there");
+        }
         Ok(())
     }
 }

@@ -34,6 +34,7 @@ mod starts;
 #[path = "../e2e/suite.rs"]
 mod suite;
 mod tls;
+mod trust;
 mod tutorial;
 mod upgrade;
 
@@ -53,6 +54,7 @@ fn main() -> std::process::ExitCode {
     cases.extend(services::cases());
     cases.extend(tls::cases());
     cases.extend(clients::cases());
+    cases.extend(trust::cases());
     cases.extend(tutorial::cases());
     cases.extend(data::cases());
     cases.extend(starts::cases());

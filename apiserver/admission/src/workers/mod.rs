@@ -18,6 +18,7 @@ use keelson_auth::node::name_of;
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) const NAME: &str = "WorkerRestriction";
@@ -27,6 +28,8 @@ pub(super) const NAME: &str = "WorkerRestriction";
 pub struct Workers {
     /// The node of this server's own machine. It has the cluster's keys, so nothing is kept from it.
     pub own_node: String,
+    /// The nodes that a rotation of the CA leaves out. Their old certificates must not get them new ones.
+    pub without_renewal: BTreeSet<String>,
     pub pod_ranges: Vec<IpNet>,
     /// Another CNI assigns pods' addresses, so any node may have any address of those ranges.
     pub has_foreign_cni: bool,
@@ -82,6 +85,13 @@ impl Plugin for Restriction {
         let (worker, old) = (self.worker(r), r.old.unwrap_or(&Value::Null));
         if r.is("", "nodes", "") && r.operation == Operation::Delete && !r.dry_run {
             return removed::record(&self.objects, old, worker.is_some()).await;
+        }
+        if let Some(node) = worker.filter(|node| self.cluster.without_renewal.contains(*node))
+            && r.is("certificates.k8s.io", "certificatesigningrequests", "")
+        {
+            let why =
+                format!("node {node:?} was left out of the rotation of the CA: join it again when that has ended");
+            return Err(r.forbidden(object, &why));
         }
         let Some(node) = worker.filter(|_| r.resource.group.is_empty()) else {
             return Ok(());

@@ -5,6 +5,7 @@ use super::{member, plan, withdraw};
 use crate::components::{Context, Master};
 use crate::operations::membership::{peers, reconnect, roster};
 use crate::state::control_plane::{Entry, Record};
+use k8s_openapi::api::core::v1::ConfigMap;
 use keelson_client::{Informer, ListParams};
 use keelson_kvstore::Server;
 use keelson_kvstore::membership::{Change, MemberState, View};
@@ -64,8 +65,8 @@ impl Manager<'_> {
         roster.wait_synced().await;
         loop {
             changed.mark_unchanged();
-            let entries = roster.store().list().first().map(|r| roster::entries(r));
-            let pause = self.round(entries).await.unwrap_or_else(|error| {
+            let config_map = roster.store().list().into_iter().next();
+            let pause = self.round(config_map.as_deref()).await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "manage the datastore's members");
                 Some(ROUND)
             });
@@ -78,16 +79,18 @@ impl Manager<'_> {
     }
 
     /// Takes one step, and returns the time until the next. `None` means at the next change of the roster.
-    async fn round(&self, entries: Option<Vec<Entry>>) -> Result<Option<Duration>> {
-        let Context { layout, state, .. } = self.ctx;
+    async fn round(&self, config_map: Option<&ConfigMap>) -> Result<Option<Duration>> {
+        let Context {
+            layout, state, keys, ..
+        } = self.ctx;
         let admin = &self.master.admin;
         let known = self.record.borrow().clone();
         let mut record = match known {
             Some(record) => record,
-            None if entries.is_none() => return Ok(None),
+            None if config_map.is_none() => return Ok(None),
             None => self.open_peer_port().await?,
         };
-        let entries = entries.unwrap_or_default();
+        let entries = config_map.map_or(Ok(Vec::new()), |config_map| roster::entries(keys, config_map))?;
         let view = self.view()?;
         let alone = view.members.iter().map(|m| m.id).eq([view.member_id]);
         // The only control-plane node outlives the deletion of its Node.
@@ -109,7 +112,7 @@ impl Manager<'_> {
         let own = record.entry(state, view.cluster_id, view.member_id);
         if !entries.contains(&own) {
             roster::label_node(admin, &own.node, &self.ctx.state.cluster).await?;
-            roster::set(admin, own.member_id, Some(&own)).await?;
+            roster::set(admin, keys, &own).await?;
             return Ok(Some(ROUND));
         }
         if view.leader != Some(view.member_id) {
@@ -120,7 +123,13 @@ impl Manager<'_> {
                 withdraw::endpoint(&self.server.kv(), &entry).await?;
                 withdraw::leases(admin, &entry).await?;
             }
-            roster::set(admin, entry.member_id, None).await?;
+            roster::remove(admin, entry.member_id).await?;
+        }
+        // What is left without a proof is forged, or of a member that has gone under an earlier release.
+        for id in config_map.map(roster::listed_ids).unwrap_or_default() {
+            if entries.iter().all(|entry| entry.member_id != id) && view.members.iter().all(|member| member.id != id) {
+                roster::remove(admin, id).await?;
+            }
         }
         if let Some(change) = self.next_change(&view, &record.masters).await? {
             if matches!(change, Change::AddLearner { .. }) {
@@ -150,6 +159,16 @@ impl Manager<'_> {
         Ok(record)
     }
 
+    /// Returns whether a member is at the new address in its entry. Somebody may have written an old entry again.
+    async fn has_moved(&self, member: &MemberState, view: &View, entry: &Entry) -> bool {
+        // The leader has compared its own entry with its own address.
+        member.id == view.member_id
+            || peers::query_all(vec![entry.clone()], &self.ctx.keys)
+                .await
+                .iter()
+                .any(|(_, response)| response.as_ref().is_ok_and(|peer| peer.cluster_id == view.cluster_id))
+    }
+
     async fn next_change(&self, view: &View, entries: &[Entry]) -> Result<Option<Change>> {
         let admin = &self.master.admin;
         let mut going = BTreeSet::new();
@@ -159,7 +178,9 @@ impl Manager<'_> {
             let peer_url = entry.peer_url();
             let has_node = roster::node_uid(admin, &entry.node).await?.as_ref() == Some(&entry.node_uid);
             match view.members.iter().find(|m| m.id == id) {
-                Some(m) if !m.peer_urls.contains(&peer_url) => return Ok(Some(Change::SetPeerUrl { id, peer_url })),
+                Some(m) if !m.peer_urls.contains(&peer_url) && self.has_moved(m, view, entry).await => {
+                    return Ok(Some(Change::SetPeerUrl { id, peer_url }));
+                }
                 Some(_) if has_node => {}
                 Some(_) => {
                     going.insert(id);
@@ -171,7 +192,7 @@ impl Manager<'_> {
                         peer_url,
                     })
                 }
-                None => roster::set(admin, id, None).await?,
+                None => roster::remove(admin, id).await?,
             }
         }
         let planned = |m: &MemberState| plan::Member {

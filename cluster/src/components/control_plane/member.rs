@@ -162,15 +162,15 @@ async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> 
         None => prepare_join(&store, cluster_id).context(|| "prepare the datastore")?,
     };
     let own = record.entry(&ctx.state, cluster_id, member_id);
-    for mut earlier in roster::read(&admin).await? {
+    for mut earlier in roster::read(&admin, &ctx.keys).await? {
         // This is the member that this machine has lost. The leader removes a member whose Node it does not find.
         if earlier.node == own.node && earlier.member_id != member_id && !earlier.node_uid.is_empty() {
             earlier.node_uid.clear();
-            roster::set(&admin, earlier.member_id, Some(&earlier)).await?;
+            roster::set(&admin, &ctx.keys, &earlier).await?;
         }
     }
     roster::label_node(&admin, &own.node, &ctx.state.cluster).await?;
-    roster::set(&admin, member_id, Some(&own)).await
+    roster::set(&admin, &ctx.keys, &own).await
 }
 
 async fn recover(options: &Options, cluster_id: u64) -> Result<()> {

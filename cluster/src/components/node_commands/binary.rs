@@ -25,6 +25,11 @@ async fn is_in(ctx: &Context, build: &Build, program: &Path) -> Result<bool> {
     ctx.unblock(move |_, _| Ok(build.is_in(&program))).await
 }
 
+/// Returns whether this process runs `build`.
+pub async fn is_running(ctx: &Context, build: &Build) -> Result<bool> {
+    is_in(ctx, build, &running()).await
+}
+
 /// Changes to `build`. It returns only in a process that runs that build, or after a failure.
 pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
     let own = crate::host::previous_binary::installed_path(&ctx.layout)
@@ -37,7 +42,7 @@ pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
     if staged == Path::new(&own) {
         store::rename(&staged, installed)?;
     }
-    if is_in(ctx, build, &running()).await? {
+    if is_running(ctx, build).await? {
         return Ok(());
     }
     let attempt = async {

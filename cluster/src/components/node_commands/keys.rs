@@ -4,7 +4,7 @@ use super::replace_process;
 use crate::components::Context;
 use crate::operations::node_credentials;
 use crate::state::pki::keyring::{self, Keyring, rewritten_marker};
-use crate::state::pki::worker;
+use crate::state::pki::{signature, worker};
 use keelson_client::Client;
 use keelson_client::untyped::{self, Pages};
 use keelson_kubelet::credentials::ClientCredentials;
@@ -18,10 +18,12 @@ use std::time::Duration;
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Applies the keyring. It does not return if the process must restart.
-pub async fn apply(ctx: &Context) -> Result<()> {
+///
+/// A worker cannot open the keyring, and takes only the CAs whose hash is `ca_sha256`.
+pub async fn apply(ctx: &Context, ca_sha256: Option<&str>) -> Result<()> {
     let has_changed = match &ctx.master {
         Some(master) => as_master(ctx, &master.admin).await?,
-        None => tokio::time::timeout(RENEWAL_TIMEOUT, as_worker(ctx))
+        None => tokio::time::timeout(RENEWAL_TIMEOUT, as_worker(ctx, ca_sha256))
             .await
             .context(|| "renew the certificates (see `kubectl get csr`)")??,
     };
@@ -76,18 +78,22 @@ async fn rewrite_secrets(admin: &Client) -> Result<()> {
 
 /// Renews a worker's certificates, and returns whether the CA has changed. The CA's file is written last, so everything
 /// is repeated after a crash.
-async fn as_worker(ctx: &Context) -> Result<bool> {
+async fn as_worker(ctx: &Context, ca_sha256: Option<&str>) -> Result<bool> {
     let Context {
         layout, state, keys, ..
     } = ctx;
     let client = ctx.node_client("keelson");
     let map = keyring::published(&client).await?;
-    let Some(bundle) = map["data"]["ca.crt"]
-        .as_str()
-        .filter(|bundle| std::fs::read_to_string(keys.ca()).ok().as_deref() != Some(bundle))
-    else {
+    let bundle = map["data"]["ca.crt"].as_str().unwrap_or_default();
+    if ca_sha256 != Some(&signature::digest(bundle)) {
+        return Err(Failure::new(format!(
+            "somebody has changed the CA in ConfigMap kube-system/{}",
+            keyring::NAME
+        )));
+    }
+    if keys.read_ca()? == bundle.as_bytes() {
         return Ok(false);
-    };
+    }
     let authorities = Certificate::all_from_pem(bundle.as_bytes())?;
     let serving = node_credentials::serving(layout, state);
     let is_current = |path: PathBuf| {

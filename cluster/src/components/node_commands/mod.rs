@@ -1,7 +1,7 @@
 //! Carries out the commands that a control-plane node sends to this machine through annotations of its Node.
 //!
-//! A command carries nothing that must be trusted: keys and binaries come from the control plane. A command is pending
-//! until its result is written, so one that restarts the process is finished by the next process.
+//! A command acts only if the control plane has signed it for this node and its current nonce. A command is pending until
+//! its result is written, so one that restarts the process is finished by the next process.
 
 pub mod binary;
 pub mod keys;
@@ -9,9 +9,11 @@ pub mod keys;
 use super::{Context, Exit};
 use crate::host::api::NODES;
 use crate::host::handover::Handover;
-use crate::operations::rollout::command::{Action, COMMAND_ANNOTATION, CommandResult, NodeCommand, RESULT_ANNOTATION};
+use crate::operations::rollout::command::{
+    self, Action, COMMAND_ANNOTATION, CommandResult, NONCE_ANNOTATION, NodeCommand, RESULT_ANNOTATION,
+};
 use keelson_client::{ObjectExt, untyped};
-use keelson_stdx::failure::{Context as _, Result};
+use keelson_stdx::failure::{Context as _, Failure, Result};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,7 +38,7 @@ pub async fn follow(ctx: &Context) -> Result<()> {
     nodes.on_event(move |_| notify.notify_one());
     loop {
         if is_behind {
-            is_behind = keys::apply(ctx)
+            is_behind = keys::apply(ctx, None)
                 .await
                 .inspect_err(|error| tracing::warn!(%error, "could not apply the cluster's keys"))
                 .is_err();
@@ -48,23 +50,17 @@ pub async fn follow(ctx: &Context) -> Result<()> {
                 .and_then(|text| serde_json::from_str::<CommandResult>(text).ok());
             (result.is_none_or(|result| result.id != command.id) && done != Some(command.id)).then_some(command)
         });
-        if let Some(NodeCommand { id, action }) = pending {
-            let result = match action {
-                Action::Keys => keys::apply(ctx).await,
-                Action::Upgrade(build) => binary::apply(ctx, id, &build).await,
-            };
-            let result = json!(CommandResult {
-                id,
-                failure: result.err().map(|error| error.to_string())
-            })
-            .to_string();
-            while untyped::patch(
-                &client,
-                &format!("{NODES}/{name}"),
-                &json!({"metadata": {"annotations": {RESULT_ANNOTATION: result}}}),
-            )
-            .await
-            .is_err()
+        if let Some(pending) = pending {
+            let id = pending.id;
+            let failure = run(ctx, &pending).await.err().map(|error| error.to_string());
+            let annotations = json!({
+                RESULT_ANNOTATION: json!(CommandResult { id, failure }).to_string(),
+                NONCE_ANNOTATION: command::nonce(&ctx.layout)?,
+            });
+            let patch = json!({"metadata": {"annotations": annotations}});
+            while untyped::patch(&client, &format!("{NODES}/{name}"), &patch)
+                .await
+                .is_err()
             {
                 tokio::time::sleep(RETRY).await;
             }
@@ -75,6 +71,31 @@ pub async fn follow(ctx: &Context) -> Result<()> {
             () = tokio::time::sleep(backoff.next_pause()), if is_behind => {}
         }
     }
+}
+
+/// Runs a command, unless it is forged or has been run before. It does not return if the process must restart.
+async fn run(ctx: &Context, pending: &NodeCommand) -> Result<()> {
+    let refused = |error: &Failure| tracing::warn!(%error, "refusing the command in annotation {COMMAND_ANNOTATION}");
+    let signed = pending.verify(&ctx.keys, &ctx.state.node_name).inspect_err(refused)?;
+    if signed.nonce != command::nonce(&ctx.layout)? {
+        // An earlier release has no nonce. It has begun such an upgrade, which leaves nothing to this process but its end.
+        if let Action::Upgrade(build) = &signed.action
+            && signed.nonce.is_empty()
+            && binary::is_running(ctx, build).await?
+        {
+            return binary::apply(ctx, signed.id, build).await;
+        }
+        return Err(Failure::new(
+            "the command is outdated, or the machine has restarted: send it again",
+        ))
+        .inspect_err(refused);
+    }
+    let outcome = match &signed.action {
+        Action::Keys => keys::apply(ctx, signed.ca_sha256.as_deref()).await,
+        Action::Upgrade(build) => binary::apply(ctx, signed.id, build).await,
+    };
+    command::replace_nonce(&ctx.layout)?;
+    outcome
 }
 
 /// Replaces the process by `program`, or restarts it, with the sockets kept open. The result is written to the file

@@ -60,10 +60,15 @@ pub async fn discover(address: &str, token: &Token) -> Result<VerifiedCluster> {
             )),
             _ => Failure::new(format!("read the cluster's settings from {address}: {error}")),
         })?;
+    let settings = cluster_settings::verify(&ca, &map["data"]).map_err(|error| {
+        Failure::new(format!(
+            "{error}: upgrade the control plane to this machine's version, or else {NEW_TOKEN}"
+        ))
+    })?;
     Ok(VerifiedCluster {
         client,
         ca,
-        settings: cluster_settings::parse(text(&map["data"]["facts"]))?,
+        settings,
         version: text(&map["data"]["version"]).into(),
         peers: peers.map(|peer| peer.ip()).collect(),
     })

@@ -37,8 +37,9 @@ pub async fn open_cluster(admin: &Client, layout: &Layout, state: &State) -> Res
     check_joinable(layout, state)?;
     access::install(admin).await?;
     crate::operations::membership::label_node(admin, &state.node_name, &state.cluster).await?;
-    cluster_settings::publish(admin, &state.cluster).await?;
-    std::fs::read(Pki::of(layout).ca()).context(|| "read the cluster's CA")
+    let keys = Pki::of(layout);
+    cluster_settings::publish(admin, &keys, &state.cluster).await?;
+    keys.read_ca()
 }
 
 /// Creates a token, and returns it with the `cluster` entry of a kubeconfig once cluster-info has its signature.

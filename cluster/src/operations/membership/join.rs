@@ -50,7 +50,7 @@ pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shar
         roster::create(&admin).await?;
         while record.others(state).is_empty() {
             tokio::time::sleep(POLL).await;
-            record.masters = roster::read(&admin).await?;
+            record.masters = roster::read(&admin, &keys).await?;
         }
         Ok::<(), Failure>(())
     };

@@ -21,12 +21,12 @@ const POLL: Duration = Duration::from_millis(100);
 pub async fn run(layout: &Layout, state: &State) -> Result<()> {
     let record = Record::load(layout)?.filter(|record| !record.others(state).is_empty());
     let record = record.ok_or_else(|| Failure::new("this is the only master"))?;
-    let keys = Pki::of(layout);
+    let keys = &Pki::of(layout);
     let asked = record.others(state).into_iter().map(|other| {
-        let admin = crate::host::api::admin_at(&other.api.to_string(), &keys);
+        let admin = crate::host::api::admin_at(&other.api.to_string(), keys);
         async move {
             let admin = admin?;
-            timeout(RESPONSE_TIMEOUT, roster::read(&admin))
+            timeout(RESPONSE_TIMEOUT, roster::read(&admin, keys))
                 .await
                 .context(|| format!("ask {}", other.node))??;
             Ok::<_, Failure>(admin)
@@ -51,7 +51,7 @@ pub async fn run(layout: &Layout, state: &State) -> Result<()> {
         // Reads may fail while the leadership moves.
         let is_out =
             |all: Vec<control_plane::Entry>| !all.is_empty() && all.iter().all(|e| e.node_uid != record.node_uid);
-        while !roster::read(&admin).await.is_ok_and(is_out) {
+        while !roster::read(&admin, keys).await.is_ok_and(is_out) {
             tokio::time::sleep(POLL).await;
         }
         Ok(())

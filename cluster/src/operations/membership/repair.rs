@@ -32,7 +32,7 @@ pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<control_p
     let admin = crate::host::api::admin_at(server, &Pki::of(layout))?;
     let began = Instant::now();
     loop {
-        let read = tokio::time::timeout(ELECTION_TIMEOUT, roster::read(&admin)).await;
+        let read = tokio::time::timeout(ELECTION_TIMEOUT, roster::read(&admin, &Pki::of(layout))).await;
         match read.context(|| "read the list of masters").flatten() {
             Err(_) if began.elapsed() < ELECTION_TIMEOUT => tokio::time::sleep(RETRY).await,
             read => {

@@ -140,6 +140,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     options.access.administrators = Some(crate::state::pki::ADMINISTRATORS.into());
     options.access.workers = Some(Workers {
         own_node: state.node_name.clone(),
+        without_renewal: Keyring::load(layout)?.nodes_without_renewal(),
         pod_ranges: cluster.pod_ranges(),
         has_foreign_cni: !cluster.has_own_cni(),
         service_ranges: [
@@ -157,7 +158,7 @@ pub fn explain(failure: Failure, state: &State) -> Failure {
     if state.apiserver_args.is_empty() {
         return failure;
     }
-    let flags = state.apiserver_args.join(" ");
+    let flags = crate::state::config::arguments::shown(&state.apiserver_args);
     Failure::new(format!(
         "{failure} (flags of the API server: {flags}; --kube-apiserver-arg=NAME- removes one)"
     ))

@@ -5,14 +5,18 @@ pub mod command;
 use super::upgrade::order;
 use crate::host::api::{self, NODES};
 use crate::state::layout::Layout;
+use crate::state::pki::Pki;
 use crate::state::{Role, State};
-use command::{Action, COMMAND_ANNOTATION, CommandResult, NodeCommand, RESULT_ANNOTATION};
+use command::{
+    Action, COMMAND_ANNOTATION, CommandResult, NONCE_ANNOTATION, NodeCommand, RESULT_ANNOTATION, SignedCommand,
+};
 use keelson_client::untyped::{self, Pages};
 use keelson_client::{Client, ListParams, await_condition};
 use keelson_machinery::meta;
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// How long one machine may take to download a binary, fail with it, and start the old one again.
@@ -24,10 +28,15 @@ const WATCH_DURATION: Duration = Duration::from_secs(10);
 /// How long a control-plane node may take to serve again.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How much of a node's own account of a failure is shown.
+const FAILURE_CHARS_MAX: usize = 1000;
+
 /// Runs commands on the cluster's machines, from a control-plane node.
 pub struct Rollout {
     pub layout: Layout,
     pub state: State,
+    /// The workers that get no command, whatever their state is.
+    pub skipped_nodes: BTreeSet<String>,
 }
 
 /// The names of the Nodes that a rollout covers, by role.
@@ -47,7 +56,11 @@ impl Rollout {
         if !state.is_master() {
             return Err(Failure::new("this machine is a worker: run this on a master"));
         }
-        Ok(Rollout { layout, state })
+        Ok(Rollout {
+            layout,
+            state,
+            skipped_nodes: BTreeSet::new(),
+        })
     }
 
     /// Returns a new client, because a command may have replaced the certificates of the last one.
@@ -60,6 +73,11 @@ impl Rollout {
         let client = self.client()?;
         let mut all = Machines::default();
         let mut pages = Pages::new(&client, NODES);
+        let refuse_skip =
+            |name: &str| Failure::new(format!("--skip-node {name}: a control-plane node cannot be left out"));
+        if self.skipped_nodes.contains(&self.state.node_name) {
+            return Err(refuse_skip(&self.state.node_name));
+        }
         all.masters.push(self.state.node_name.clone());
         while let Some(nodes) = pages.next().await? {
             for (name, node) in nodes
@@ -68,17 +86,23 @@ impl Rollout {
                 .filter(|(name, _)| *name != self.state.node_name)
             {
                 let has = |key| meta::annotation(node, key).is_some();
-                match order::role(node) {
-                    Role::Worker if !with_workers => {}
+                let role = order::role(node);
+                let or_skip = match role {
+                    Role::Master => String::new(),
+                    Role::Worker => format!("; `--skip-node {name}` leaves it out"),
+                };
+                match role {
+                    Role::Worker if !with_workers || self.skipped_nodes.contains(name) => {}
+                    Role::Master if self.skipped_nodes.contains(name) => return Err(refuse_skip(name)),
                     _ if !has(order::VERSION) => all.foreign.push(name.into()),
                     _ if !order::is_ready(node) => {
                         return Err(Failure::new(format!(
-                            "node {name:?} is not Ready: start it, or run `kubectl delete node {name}` if it is gone"
+                            "node {name:?} is not Ready: start it, or run `kubectl delete node {name}` if it is gone{or_skip}"
                         )));
                     }
                     _ if !has(order::COMMIT) => {
                         return Err(Failure::new(format!(
-                            "node {name:?} runs a version that takes no orders: install this one there, and run `keelson upgrade`"
+                            "node {name:?} runs a version that takes no orders: install this one there, and run `keelson upgrade`{or_skip}"
                         )));
                     }
                     Role::Master => all.masters.push(name.into()),
@@ -99,11 +123,18 @@ impl Rollout {
         }
     }
 
-    /// Runs `action` on one control-plane node at a time, and then on `at_once` workers at a time.
-    pub async fn run(&self, machines: &Machines, action: &Action, at_once: usize) -> Result<()> {
+    /// Runs `action` on one control-plane node at a time, and then on `at_once` workers at a time. With
+    /// `ca_sha256`, the workers may replace their CAs by those that have this hash.
+    pub async fn run(
+        &self,
+        machines: &Machines,
+        action: &Action,
+        ca_sha256: Option<String>,
+        at_once: usize,
+    ) -> Result<()> {
         for batch in machines.masters.chunks(1).chain(machines.workers.chunks(at_once)) {
             let one = async |name: &String| {
-                self.run_on_node(name, action)
+                self.run_on_node(name, action, ca_sha256.clone())
                     .await
                     .context(|| format!("node {name:?}"))
             };
@@ -115,15 +146,21 @@ impl Rollout {
         Ok(())
     }
 
-    async fn annotate(&self, path: &str, command: Value) -> Result<()> {
+    /// Repeats a request while this node's API server restarts.
+    async fn with_retries<T>(&self, request: impl AsyncFn(Client) -> Result<T>) -> Result<T> {
         let began = Instant::now();
-        let patch = json!({"metadata": {"annotations": {COMMAND_ANNOTATION: command, RESULT_ANNOTATION: null}}});
         loop {
-            match untyped::patch(&self.client()?, path, &patch).await {
+            match request(self.client()?).await {
                 Err(_) if began.elapsed() < WRITE_TIMEOUT => tokio::time::sleep(WRITE_RETRY).await,
                 outcome => return outcome,
             }
         }
+    }
+
+    async fn annotate(&self, path: &str, command: Value) -> Result<()> {
+        let patch = json!({"metadata": {"annotations": {COMMAND_ANNOTATION: command, RESULT_ANNOTATION: null}}});
+        self.with_retries(async |client| untyped::patch(&client, path, &patch).await)
+            .await
     }
 
     /// Waits until the node has reported the result of command `id`, and returns the failure, if there is one.
@@ -149,24 +186,32 @@ impl Rollout {
         Ok(no_response())
     }
 
-    async fn run_on_node(&self, name: &str, action: &Action) -> Result<()> {
+    async fn run_on_node(&self, name: &str, action: &Action, ca_sha256: Option<String>) -> Result<()> {
         let began = Instant::now();
         let id = rand::random();
         let path = format!("{NODES}/{name}");
-        self.annotate(
-            &path,
-            json!(NodeCommand {
-                id,
-                action: action.clone()
-            })
-            .to_string()
-            .into(),
-        )
-        .await?;
+        let node = self
+            .with_retries(async |client| untyped::get(&client, &path).await)
+            .await?;
+        let nonce = meta::annotation(&node, NONCE_ANNOTATION).unwrap_or_default();
+        let command = SignedCommand {
+            id,
+            node: name.into(),
+            nonce: nonce.chars().filter(char::is_ascii_hexdigit).take(64).collect(),
+            action: action.clone(),
+            ca_sha256,
+        };
+        let command = NodeCommand::sign(&Pki::of(&self.layout), &command)?;
+        self.annotate(&path, json!(command).to_string().into()).await?;
         let failure = self.wait_for_result(name, id, began).await?;
         self.annotate(&path, Value::Null).await?;
         if let Some(why) = failure {
-            return Err(Failure::new(why));
+            // The node has written it, so it must not pass for further lines of this command.
+            let one_line = why
+                .chars()
+                .take(FAILURE_CHARS_MAX)
+                .map(|character| if character == '\n' { ' ' } else { character });
+            return Err(Failure::new(one_line.collect::<String>()));
         }
         println!("  {name}: done after {:.1} s", began.elapsed().as_secs_f64());
         Ok(())

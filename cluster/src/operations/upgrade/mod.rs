@@ -38,8 +38,9 @@ pub fn socket(layout: &Layout) -> PathBuf {
 }
 
 /// Upgrades all machines, and returns when their nodes are Ready again. With `check_only`, nothing is changed.
-pub fn all_machines(layout: &Layout, check_only: bool) -> Result<()> {
-    let rollout = Rollout::open(&layout.name)?;
+pub fn all_machines(layout: &Layout, check_only: bool, skipped_nodes: &[String]) -> Result<()> {
+    let mut rollout = Rollout::open(&layout.name)?;
+    rollout.skipped_nodes.extend(skipped_nodes.iter().cloned());
     let machines = block_on(rollout.machines(true))?;
     let state = &rollout.state;
     machines
@@ -56,12 +57,13 @@ pub fn all_machines(layout: &Layout, check_only: bool) -> Result<()> {
         println!("the order would be: {}", names.join(", "));
         return Ok(());
     }
-    block_on(rollout.run(&machines, &Action::Upgrade(build), 1)).map_err(|error| {
+    block_on(rollout.run(&machines, &Action::Upgrade(build), None, 1)).map_err(|error| {
         Failure::new(format!(
             "{error}. The machines after it are unchanged; the same command goes on from here"
         ))
     })?;
-    println!("all {} machines run Keelson {}", names.len(), version::own()?);
+    let other = if skipped_nodes.is_empty() { "" } else { " other" };
+    println!("all {}{other} machines run Keelson {}", names.len(), version::own()?);
     Ok(())
 }
 

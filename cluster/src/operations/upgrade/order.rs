@@ -3,6 +3,7 @@
 
 use crate::host::api::NODES;
 use crate::operations::membership::LABEL as MASTER_LABEL;
+use crate::operations::rollout::command::NONCE_ANNOTATION;
 use crate::state::version::{self, Version};
 use crate::state::{Role, State};
 use http::Method;
@@ -23,11 +24,11 @@ pub const COMMIT: &str = "keelson.io/commit";
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
 const LEASE_SECONDS: i64 = 600;
 
-/// Writes this machine's version and role on its Node.
-pub async fn announce(client: &Client, state: &State) -> Result<()> {
+/// Writes this machine's version, its role and the nonce for its next command on its Node.
+pub async fn announce(client: &Client, state: &State, nonce: &str) -> Result<()> {
     let patch = json!({"metadata": {"annotations": {
         VERSION: version::own()?.to_string(), ROLE: state.role, COMMIT: env!("KEELSON_BUILT_FROM"),
-        (crate::operations::import::IMPORTED): null,
+        (crate::operations::import::IMPORTED): null, NONCE_ANNOTATION: nonce,
     }}});
     let path = format!("/api/v1/nodes/{}", state.node_name);
     let body = Some(patch.to_string().into());

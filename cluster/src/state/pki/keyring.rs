@@ -15,6 +15,7 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// The ConfigMap in `kube-system`.
@@ -35,6 +36,9 @@ pub struct Keyring {
     pub rotation: Option<Rotation>,
     /// Each new CA, signed by the one before. API servers send them along, for pods that have read the CA only once.
     pub bridges: String,
+    /// The nodes that the rotation in progress leaves out. They may not request certificates until it has ended.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub skipped_nodes: BTreeSet<String>,
 }
 
 /// How far a rotation is. All texts are PEM.
@@ -61,7 +65,7 @@ pub enum Rotation {
 
 impl Rotation {
     /// The content of `ca.crt`. The first certificate signs.
-    fn bundle(&self) -> String {
+    pub fn bundle(&self) -> String {
         match self {
             Rotation::Trusted { old, new, .. } => format!("{old}{new}"),
             Rotation::Signing { old, new, .. } => format!("{new}{old}"),
@@ -80,8 +84,8 @@ pub fn encryption_file(layout: &Layout) -> PathBuf {
 }
 
 /// A key that all masters have without an exchange.
-fn derive(layout: &Layout, purpose: &str) -> Result<hmac::Tag> {
-    let path = Pki::of(layout).service_account_key();
+pub fn derive(keys: &Pki, purpose: &str) -> Result<hmac::Tag> {
+    let path = keys.service_account_key();
     let blocks = keelson_pki::pem::blocks(&std::fs::read(&path).context(|| format!("read {}", path.display()))?);
     let key = blocks
         .iter()
@@ -127,7 +131,7 @@ impl Keyring {
         let Some(text) = map["data"]["sealed"].as_str() else {
             return Ok(own);
         };
-        match sealed::open::<Keyring>(text, &hex::encode(derive(layout, "keyring")?)) {
+        match sealed::open::<Keyring>(text, &hex::encode(derive(&Pki::of(layout), "keyring")?)) {
             Some(mut theirs) if theirs.generation > own.generation => {
                 theirs
                     .secret_keys
@@ -144,7 +148,7 @@ impl Keyring {
     /// Writes it as the next generation, unless somebody has changed the ConfigMap since it was `map`.
     pub async fn publish(&mut self, admin: &Client, layout: &Layout, map: &mut Value) -> Result<()> {
         self.generation += 1;
-        let mut data = json!({"sealed": sealed::seal(self, &hex::encode(derive(layout, "keyring")?))?});
+        let mut data = json!({"sealed": sealed::seal(self, &hex::encode(derive(&Pki::of(layout), "keyring")?))?});
         self.rotation
             .iter()
             .for_each(|rotation| data["ca.crt"] = rotation.bundle().into());
@@ -170,6 +174,7 @@ impl Keyring {
             }
             Some(Rotation::Signing { new, .. }) => Rotation::Done { new },
             None | Some(Rotation::Done { .. }) => {
+                self.skipped_nodes.clear();
                 let (files, key) = (Pki::of(layout).pair("ca"), PrivateKey::generate_pkcs8()?);
                 let name = Name::new(&format!("kubernetes-ca@{}", jiff::Timestamp::now().as_second()));
                 let template = Template::authority(name, [authority::FIRST_DAY, authority::LAST_DAY]);
@@ -187,6 +192,14 @@ impl Keyring {
             }
         });
         Ok(())
+    }
+
+    /// Returns the nodes that may not request a certificate, because the old CA is still trusted and the new one may sign.
+    pub fn nodes_without_renewal(&self) -> BTreeSet<String> {
+        match self.rotation {
+            Some(Rotation::Trusted { .. } | Rotation::Signing { .. }) => self.skipped_nodes.clone(),
+            None | Some(Rotation::Done { .. }) => BTreeSet::new(),
+        }
     }
 
     /// Writes the CA's files as the rotation has them.
@@ -224,7 +237,7 @@ impl Keyring {
             }
             // All masters turn it on at once.
             self.secret_keys
-                .push(BASE64_STANDARD.encode(derive(layout, "secrets")?));
+                .push(BASE64_STANDARD.encode(derive(&Pki::of(layout), "secrets")?));
             self.save(layout)?;
         }
         let mut keys = Vec::from_iter(self.secret_keys.iter().enumerate());

@@ -10,6 +10,7 @@ pub mod keyring;
 mod leaves;
 pub mod passphrase;
 pub mod sealed;
+pub mod signature;
 pub mod worker;
 
 use super::layout::Layout;
@@ -67,6 +68,10 @@ impl Pki {
     }
     pub fn ca(&self) -> PathBuf {
         self.dir.join("ca.crt")
+    }
+    /// Returns the content of [`Pki::ca`].
+    pub fn read_ca(&self) -> Result<Vec<u8>> {
+        fs::read(self.ca()).map_err(|error| Failure::new(format!("read the cluster's CA: {error}")))
     }
     pub fn etcd_ca(&self) -> PathBuf {
         self.dir.join("etcd-ca.crt")
@@ -192,11 +197,11 @@ pub fn prepare(layout: &Layout, state: &State) -> Result<Prepared> {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
 
     /// A master that has run.
-    fn master() -> (tempfile::TempDir, Layout) {
+    pub fn master() -> (tempfile::TempDir, Layout) {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::at(dir.path());
         fs::create_dir_all(layout.pki()).unwrap();
