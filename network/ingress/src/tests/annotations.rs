@@ -177,9 +177,11 @@ async fn a_guard_on_a_service_closes_its_paths() {
     let closing = "konghq.com/plugins konghq.com/path haproxy.org/allow-list haproxy.com/deny-list haproxy.org/auth-type \
         haproxy.org/route-acl haproxy.org/rate-limit-requests haproxy.org/backend-config-snippet \
         ingress.kubernetes.io/whitelist-source-range ingress.kubernetes.io/auth-url haproxy-ingress.github.io/oauth \
-        haproxy-ingress.github.io/waf haproxy-ingress.github.io/limit-rps haproxy-ingress.github.io/config-backend-early";
+        haproxy-ingress.github.io/waf haproxy-ingress.github.io/limit-rps haproxy-ingress.github.io/config-backend-early \
+        traefik.ingress.kubernetes.io/service.middlewares traefik.ingress.kubernetes.io/whitelist-source-range";
     let harmless = "konghq.com/protocol konghq.com/path=/ konghq.com/plugins= haproxy.org/server-ssl example.com/auth-url \
-        ingress.kubernetes.io/service-upstream traefik.ingress.kubernetes.io/service.serversscheme";
+        ingress.kubernetes.io/service-upstream traefik.ingress.kubernetes.io/service.serversscheme \
+        traefik.ingress.kubernetes.io/service.middlewares= traefik.ingress.kubernetes.io/service.sticky.cookie.secure";
     for (list, expected) in [(closing, "503 Service"), (harmless, "<a />")] {
         for (name, value) in list.split(' ').map(|pair| pair.split_once('=').unwrap_or((pair, "x"))) {
             let mut service = object("Service", "a", json!({"ports": [{"name": "web", "port": 80}]}));

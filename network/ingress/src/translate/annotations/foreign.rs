@@ -122,17 +122,10 @@ const HTTPS_ONLY: &[(&str, &[&str])] = &[
     ("allow-http", &["false"]),
 ];
 
-/// The controllers that also read guards on a Service: Kong, and both of HAProxy under each of their prefixes.
-const SERVICE_DOMAINS: &[&str] = &[
-    "konghq.com",
-    "haproxy.org",
-    "haproxy.com",
-    "haproxy-ingress.github.io",
-    "ingress.kubernetes.io",
-];
-/// How the names of those guards begin. A Service's other annotations say how it is reached, and keep nobody out.
+/// How the names of the guards on a Service begin. Its other annotations say how it is reached, and keep nobody out.
 const SERVICE_GUARDS: &[&str] = &[
     "plugins",
+    "middlewares",
     "allow-list",
     "allowlist-",
     "deny-list",
@@ -168,6 +161,15 @@ pub fn may_guard(name: &str) -> bool {
     has(GUARDS) && (!has(HARMLESS) || name.starts_with("headers"))
 }
 
+/// Whether `domain` is one of [`DOMAINS`], or a subdomain of one.
+fn is_controller_domain(domain: &str) -> bool {
+    DOMAINS.iter().any(|known| {
+        domain
+            .strip_suffix(known)
+            .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+    })
+}
+
 /// Whether an annotation of a Service may keep somebody out under another controller.
 pub fn guards_service(key: &str, value: &str) -> bool {
     let Some((domain, name)) = key.split_once('/') else {
@@ -175,22 +177,19 @@ pub fn guards_service(key: &str, value: &str) -> bool {
     };
     // Kong puts this path before that of each request, which hides the rest of the Service.
     let confines = key == "konghq.com/path" && value != "/";
-    let is_guard = SERVICE_DOMAINS.contains(&domain) && SERVICE_GUARDS.iter().any(|start| name.starts_with(start));
+    // Traefik puts `service.` before the names that it reads on a Service.
+    let name = name.strip_prefix("service.").unwrap_or(name);
+    let is_guard = is_controller_domain(domain) && SERVICE_GUARDS.iter().any(|start| name.starts_with(start));
     (confines || is_guard) && !matches!(value, "" | "false" | "off")
 }
 
 /// The effect of an annotation, if it is for an ingress controller. `has_tls` is about its Ingress.
 pub fn effect(key: &str, value: &str, has_tls: bool) -> Option<Effect> {
     let (domain, name) = key.split_once('/').unwrap_or((key, key));
-    let is_below = |known: &&str| {
-        domain
-            .strip_suffix(known)
-            .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-    };
     let is_known = ["traefik.", "zalando.org/skipper-", "kubernetes.io/ingress.allow-http"]
         .iter()
         .any(|start| key.starts_with(start));
-    if !is_known && !DOMAINS.iter().any(is_below) {
+    if !is_known && !is_controller_domain(domain) {
         return None;
     }
     let value = value.to_ascii_lowercase();
