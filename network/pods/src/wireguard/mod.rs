@@ -18,6 +18,7 @@ use keelson_nftables::Table;
 use keelson_stdx::Backoff;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 /// The UDP port.
@@ -28,6 +29,8 @@ const NODE_FIELDS: &str = "metadata(annotations),spec(podCIDRs),status(addresses
 const EXTRA_HEADER_BYTES: u32 = 10;
 /// That of the routes which reject: it is above the default of both families.
 const LAST_METRIC: u32 = 4096;
+/// How long one of several Nodes with the same key is tried. The kernel repeats a handshake every 5 seconds.
+const CONTESTED_TURN: Duration = Duration::from_secs(12);
 
 /// A private or public key. Any 32 random bytes are a private one.
 pub type Key = [u8; 32];
@@ -36,6 +39,34 @@ pub type Key = [u8; 32];
 struct Remote {
     endpoint: Option<IpAddr>,
     ranges: BTreeSet<IpNet>,
+}
+
+/// What all Nodes that publish one key say about it.
+#[derive(Default)]
+struct Claims {
+    /// In the order of the Nodes' names, which a worker cannot change.
+    endpoints: Vec<IpAddr>,
+    ranges: BTreeSet<IpNet>,
+}
+
+impl Claims {
+    /// Returns whether the Nodes disagree on where the key's holder is.
+    fn is_contested(&self) -> bool {
+        self.endpoints.len() > 1
+    }
+
+    /// Returns the endpoint to write to the kernel, or `None` to leave the one that it has.
+    ///
+    /// Any worker can copy a public key, but only the holder of the private key can complete a handshake. So a
+    /// contested key stays where it has responded, and until then each `turn` tries another Node.
+    fn endpoint_to_write(&self, written: Option<IpAddr>, has_responded: bool, turn: usize) -> Option<IpAddr> {
+        // The kernel has learnt where a peer behind a NAT is, which its Node does not say.
+        if has_responded && (self.is_contested() || written.is_none()) {
+            return None;
+        }
+        let endpoint = self.endpoints[turn.checked_rem(self.endpoints.len())?];
+        (written != Some(endpoint)).then_some(endpoint)
+    }
 }
 
 pub(crate) fn published_key(node: &Node) -> Option<Key> {
@@ -136,9 +167,10 @@ fn create_link(options: &Options, own: &Peer, private_key: &Key) -> Result<(), E
     tool::batch("ip", &commands)
 }
 
-/// Two Nodes with one key are one peer, so a node that publishes another's key takes no range from it.
-fn plan(options: &Options, own: &Peer, peers: impl Iterator<Item = Peer>) -> BTreeMap<Key, Remote> {
-    let mut wanted = BTreeMap::<Key, Remote>::new();
+/// Collects what the Nodes say about each key. Two Nodes with one key are one peer, so a node that publishes another's
+/// key takes no range from it.
+fn collect_claims(options: &Options, own: &Peer, peers: impl Iterator<Item = Peer>) -> BTreeMap<Key, Claims> {
+    let mut by_key = BTreeMap::<Key, Claims>::new();
     for peer in peers {
         let ranges = Vec::from_iter(
             peer.ranges
@@ -146,12 +178,16 @@ fn plan(options: &Options, own: &Peer, peers: impl Iterator<Item = Peer>) -> BTr
                 .filter(|range| check_range(options, own, **range).is_ok()),
         );
         if let Some(key) = peer.key.filter(|_| !ranges.is_empty()) {
-            let remote = wanted.entry(key).or_default();
-            remote.endpoint = remote.endpoint.max(peer.destination(own, options));
-            remote.ranges.extend(ranges);
+            let claims = by_key.entry(key).or_default();
+            claims.ranges.extend(ranges);
+            if let Some(endpoint) = peer.destination(own, options)
+                && !claims.endpoints.contains(&endpoint)
+            {
+                claims.endpoints.push(endpoint);
+            }
         }
     }
-    wanted
+    by_key
 }
 
 /// Sets everything up, and follows the other Nodes. Returns when this node has changed, or something was undone.
@@ -169,7 +205,7 @@ async fn keep(options: &Options, private_key: Key, nodes: &Nodes, client: &Clien
     let (monitor, table_watch) = (Monitor::of_routes()?, table.watch()?);
     table.apply(&(table.replace_script() + &tunnel::table(options))).await?;
     let (device, index) = (Device::open(&name)?, links::index(&name));
-    let (public_key, mut connected) = device.keys()?;
+    let (public_key, mut responded) = device.keys()?;
     if own.key != Some(public_key) && !own.ranges.is_empty() {
         let patch =
             serde_json::json!({"metadata": {"annotations": {KEY_ANNOTATION: BASE64_STANDARD.encode(public_key)}}});
@@ -183,31 +219,42 @@ async fn keep(options: &Options, private_key: Key, nodes: &Nodes, client: &Clien
         Change::AddressAdded(_) | Change::NeighbourDeleted(..) => false,
         Change::Unknown => true,
     };
-    let mut written = BTreeMap::from_iter(connected.keys().map(|key| (*key, Remote::default())));
+    let mut written = BTreeMap::from_iter(responded.keys().map(|key| (*key, Remote::default())));
+    let started = Instant::now();
     while read_own() == own {
         nodes.changed.lock().clear();
-        let wanted = plan(options, &own, nodes.store.list().iter().map(|node| Peer::of(node)));
-        written
-            .keys()
-            .filter(|key| !wanted.contains_key(*key))
-            .try_for_each(|key| device.set_peer(key, None))?;
-        for (key, remote) in wanted.iter().filter(|(key, remote)| written.get(*key) != Some(remote)) {
-            // The kernel has learnt where a peer behind a NAT is, which its Node does not say.
-            let is_connected = connected.remove(key) == Some(true);
-            let endpoint = remote.endpoint.filter(|_| !is_connected);
-            device.set_peer(
-                key,
-                Some(&Remote {
-                    endpoint,
-                    ..remote.clone()
-                }),
-            )?;
-            tokio::task::yield_now().await;
+        let wanted = collect_claims(options, &own, nodes.store.list().iter().map(|node| Peer::of(node)));
+        let has_contested_key = wanted.values().any(Claims::is_contested);
+        if has_contested_key {
+            responded = device.keys()?.1;
         }
-        written = wanted;
-        connected.clear();
+        for (key, _) in written.extract_if(.., |key, _| !wanted.contains_key(key)) {
+            device.set_peer(&key, None)?;
+        }
+        let turn = (started.elapsed().as_secs() / CONTESTED_TURN.as_secs()) as usize;
+        for (key, claims) in wanted {
+            let known = written.entry(key).or_default();
+            let has_responded = responded.get(&key) == Some(&true);
+            let endpoint = claims.endpoint_to_write(known.endpoint, has_responded, turn);
+            if let [undisputed] = claims.endpoints[..] {
+                known.endpoint = Some(undisputed);
+            } else if endpoint.is_some() {
+                known.endpoint = endpoint;
+            }
+            if endpoint.is_some() || known.ranges != claims.ranges {
+                let remote = Remote {
+                    endpoint,
+                    ranges: claims.ranges,
+                };
+                device.set_peer(&key, Some(&remote))?;
+                known.ranges = remote.ranges;
+                tokio::task::yield_now().await;
+            }
+        }
+        responded.clear();
         tokio::select! {
             () = nodes.wake.notified() => tokio::time::sleep(RETRY_FIRST).await,
+            () = tokio::time::sleep(CONTESTED_TURN / 2), if has_contested_key => {}
             seen = monitor.wait_for(&is_damage) => return Ok(seen?),
             seen = table_watch.changed_by_others() => return Ok(seen?),
         }
@@ -244,9 +291,32 @@ mod tests {
             peer(2, 2, "10.244.2.0/24"),
             peer(4, 4, "0.0.0.0/0"),
         ];
-        let wanted = plan(&options, &own, peers.into_iter());
+        let wanted = collect_claims(&options, &own, peers.into_iter());
         assert_eq!(Vec::from_iter(wanted.keys()), [&[2; 32]]);
         assert_eq!(wanted[&[2; 32]].ranges.len(), 2);
-        assert_eq!(wanted[&[2; 32]].endpoint, Some([203, 0, 113, 3].into()));
+        assert!(wanted[&[2; 32]].is_contested());
+    }
+
+    #[test]
+    fn a_node_that_copies_a_key_does_not_become_its_endpoint() {
+        let holder = IpAddr::from([192, 0, 2, 2]);
+        let impostor = IpAddr::from([192, 0, 2, 3]);
+        let claims = |endpoints: &[IpAddr]| Claims {
+            endpoints: endpoints.to_vec(),
+            ..Claims::default()
+        };
+        for contested in [claims(&[holder, impostor]), claims(&[impostor, holder])] {
+            for turn in 0..2 {
+                assert_eq!(contested.endpoint_to_write(Some(holder), true, turn), None);
+                assert_eq!(contested.endpoint_to_write(None, true, turn), None, "after a restart");
+            }
+            let tried = [0, 1].map(|turn| contested.endpoint_to_write(None, false, turn));
+            assert!(tried.contains(&Some(holder)), "a new node finds the holder");
+        }
+        // Withdrawing the copy must not replace an endpoint that the kernel has learnt.
+        assert_eq!(claims(&[holder]).endpoint_to_write(Some(holder), false, 0), None);
+        let moved = IpAddr::from([192, 0, 2, 4]);
+        assert_eq!(claims(&[moved]).endpoint_to_write(Some(holder), true, 0), Some(moved));
+        assert_eq!(claims(&[]).endpoint_to_write(None, false, 0), None);
     }
 }
