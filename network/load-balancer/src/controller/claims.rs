@@ -94,7 +94,10 @@ impl Claims {
     ) -> Result<Vec<IpAddr>, String> {
         let obstacle = |ip: IpAddr| match self.other_holder(key, &Claim::Address(ip)) {
             Some(holder) => Some(format!("is used by Service {holder}")),
-            None if is_node(ip) => Some("is a node's address".into()),
+            // A worker says itself which addresses it has, so its word takes none away from a Service.
+            None if is_node(ip) && !self.holders.contains_key(&Claim::Address(ip)) => {
+                Some("is a node's address".into())
+            }
             None if !ranges.iter().any(|range| range.contains(&ip)) => Some("is outside --load-balancer-range".into()),
             None => None,
         };
@@ -145,6 +148,8 @@ mod tests {
         let mut claims = Claims::default();
         claims.add("ns/a", &[Claim::Address(ip("192.0.2.17"))]);
         claims.add("ns/b", &[Claim::Address(ip("192.0.2.22"))]);
+        // A node also lists the address that `ns/b` holds.
+        let is_node = |address| address == ip("192.0.2.18") || address == ip("192.0.2.22");
         let (both, small) = ("192.0.2.16/28 2001:db8::/64", "192.0.2.16/30");
         for (key, families, requested, ranges, expected) in [
             ("ns/c", "IPv4", "", both, "Ok([192.0.2.19])"),
@@ -166,10 +171,7 @@ mod tests {
                 ..ServiceSpec::default()
             };
             let ranges: Vec<IpNet> = ranges.split(' ').map(|range| range.parse().unwrap()).collect();
-            let found = format!(
-                "{:?}",
-                claims.addresses(key, &spec, &ranges, &|a| a == ip("192.0.2.18"))
-            );
+            let found = format!("{:?}", claims.addresses(key, &spec, &ranges, &is_node));
             assert!(found.contains(expected), "{expected}: {found}");
         }
     }
