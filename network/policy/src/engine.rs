@@ -22,7 +22,11 @@ const RETRY: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_s
 /// Runs until the future is dropped.
 pub async fn run(options: Options, client: Client, gate: Arc<Gate>) -> Result<(), Error> {
     // Not in batches: a pod could start before the policy that was created ahead of it.
-    let policies = Watched::start(Informer::new(Api::all(client.clone()), ListParams::default()), &gate).await;
+    let policies = Watched::start(
+        Informer::new(Api::all(client.clone()), ListParams::default()),
+        &gate.wake,
+    )
+    .await;
     gate.set_policies(policies.store.clone());
     let table = Table::new(&options.table);
     let mut may_exist = true;
@@ -51,8 +55,8 @@ async fn enforce(
 ) -> Result<(), Error> {
     let namespaces = Informer::<Namespace>::new(Api::all(client.clone()), ListParams::default());
     let (mut pods, namespaces) = tokio::join!(
-        Peers::start(client, gate, &options.node_name),
-        Watched::start(namespaces.batched(node::NAMESPACE_FIELDS), gate),
+        Peers::start(client, &gate.wake, &options.node_name),
+        Watched::start(namespaces.batched(node::NAMESPACE_FIELDS), &gate.wake),
     );
     policies.mark_all();
     let events = EventRecorder::new(client.clone(), "network-policy", &options.node_name);

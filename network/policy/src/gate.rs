@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 pub struct Gate {
     state: Mutex<State>,
     /// Tells the engine that there is work.
-    pub(crate) wake: Notify,
+    pub(crate) wake: Arc<Notify>,
     progress: Notify,
 }
 

@@ -7,12 +7,15 @@
 //! only parsed addresses and numbers reach a rule; a policy that cannot be read or is past a limit allows nothing, and
 //! affects only its own namespace; while the cluster has no policy, no pod is watched and no table exists.
 //!
-//! Entry points: [`Options`], [`run`], and [`Gate`] for the kubelet. A crash or a stop leaves the rules in force; the next
+//! Entry points: [`Options`], [`run`], [`Gate`] for the kubelet, and [`Judge`] for the ingress.
+//!
+//! A crash or a stop leaves the rules in force; the next
 //! start replaces them in one transaction.
 
 mod engine;
 mod gate;
 mod inventory;
+mod judge;
 mod limits;
 mod peers;
 mod plan;
@@ -25,6 +28,7 @@ mod tests;
 mod watch;
 
 pub use gate::Gate;
+pub use judge::{Denial, Judge, Source};
 pub use keelson_nftables::remove_table;
 
 use futures::future::BoxFuture;

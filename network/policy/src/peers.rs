@@ -1,6 +1,5 @@
 //! Watches this node's pods, and those in the namespaces that their policies name as peers.
 
-use crate::Gate;
 use crate::pod::{self, Pod};
 use crate::watch::Watched;
 use k8s_openapi::api::core::v1 as api;
@@ -9,6 +8,7 @@ use keelson_client::node::PEER_FIELDS;
 use keelson_client::{Api, Client, Informer, ListParams};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tokio::sync::Notify;
 
 /// For more namespaces than this, one watch of all pods is cheaper.
 const NAMESPACES_MAX: usize = 32;
@@ -18,7 +18,7 @@ pub const ALL: &str = "";
 /// The pods that this node's rules depend on.
 pub struct Peers<'a> {
     client: &'a Client,
-    gate: &'a Arc<Gate>,
+    wake: &'a Arc<Notify>,
     node: &'a str,
     local: Watched<api::Pod>,
     by_namespace: BTreeMap<String, Watched<api::Pod>>,
@@ -28,15 +28,15 @@ pub struct Peers<'a> {
 
 impl<'a> Peers<'a> {
     /// Returns when the node's own pods were read.
-    pub async fn start(client: &'a Client, gate: &'a Arc<Gate>, node: &'a str) -> Peers<'a> {
+    pub async fn start(client: &'a Client, wake: &'a Arc<Notify>, node: &'a str) -> Peers<'a> {
         let informer = Informer::new(
             Api::all(client.clone()),
             ListParams::fields(format!("spec.nodeName={node}")),
         );
-        let local = Watched::start(informer.with_fields(PEER_FIELDS).with_transform(pod::strip), gate).await;
+        let local = Watched::start(informer.with_fields(PEER_FIELDS).with_transform(pod::strip), wake).await;
         Peers {
             client,
-            gate,
+            wake,
             node,
             local,
             by_namespace: BTreeMap::new(),
@@ -51,7 +51,7 @@ impl<'a> Peers<'a> {
         if namespaces.len() > most || namespaces.contains(ALL) {
             namespaces = [ALL.to_owned()].into();
         }
-        let (client, gate) = (self.client, self.gate);
+        let (client, wake) = (self.client, self.wake);
         let mut starting = Vec::new();
         for name in namespaces.iter().filter(|name| !self.by_namespace.contains_key(*name)) {
             let api = if name == ALL {
@@ -62,7 +62,7 @@ impl<'a> Peers<'a> {
             let informer = Informer::new(api, ListParams::default())
                 .batched(PEER_FIELDS)
                 .with_transform(pod::strip);
-            starting.push(async move { (name.clone(), Watched::start(informer, gate).await) });
+            starting.push(async move { (name.clone(), Watched::start(informer, wake).await) });
         }
         self.by_namespace.extend(futures::future::join_all(starting).await);
         for (_, watched) in self.by_namespace.extract_if(.., |name, _| !namespaces.contains(name)) {

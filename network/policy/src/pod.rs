@@ -16,10 +16,19 @@ pub struct Pod {
     pub labels: Labels,
     pub ips: Vec<IpAddr>,
     pub named_ports: BTreeSet<(String, Protocol, u16)>,
+    pub host_ports: Vec<HostPort>,
     /// Whether it runs on this node.
     pub local: bool,
     pub terminating: bool,
     pub created_seconds: i64,
+}
+
+/// A TCP port of a node that leads to a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostPort {
+    pub node_name: String,
+    pub host_port: u16,
+    pub container_port: u16,
 }
 
 impl Pod {
@@ -52,6 +61,15 @@ impl Pod {
                 port.container_port.try_into().ok()?,
             ))
         });
+        let host_ports = ports(spec)
+            .filter(|port| Protocol::parse(port.protocol.as_deref()) == Some(Protocol::Tcp))
+            .filter_map(|port| {
+                Some(HostPort {
+                    host_port: port.host_port?.try_into().ok()?,
+                    container_port: port.container_port.try_into().ok()?,
+                    node_name: spec.node_name.clone()?,
+                })
+            });
         let meta = &pod.metadata;
         Some(Pod {
             uid: meta.uid.clone().unwrap_or_default(),
@@ -59,6 +77,7 @@ impl Pod {
             labels: meta.labels.clone().unwrap_or_default(),
             ips,
             named_ports: named.collect(),
+            host_ports: host_ports.collect(),
             local,
             terminating: meta.deletion_timestamp.is_some(),
             created_seconds: meta.creation_timestamp.as_ref().map_or(0, |time| time.0.as_second()),
@@ -90,9 +109,10 @@ pub fn strip(pod: &mut api::Pod) {
         ..Default::default()
     });
     pod.spec = pod.spec.take().map(|spec| {
-        let named: Vec<_> = ports(&spec).filter(|port| port.name.is_some()).cloned().collect();
-        let container = (!named.is_empty()).then(|| api::Container {
-            ports: Some(named),
+        let is_read = |port: &&api::ContainerPort| port.name.is_some() || port.host_port.is_some();
+        let read: Vec<_> = ports(&spec).filter(is_read).cloned().collect();
+        let container = (!read.is_empty()).then(|| api::Container {
+            ports: Some(read),
             ..Default::default()
         });
         api::PodSpec {

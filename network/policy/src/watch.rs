@@ -1,12 +1,12 @@
 //! An informer that remembers which objects have changed.
 
-use crate::Gate;
 use keelson_client::api::Object;
 use keelson_client::informer::key_of;
 use keelson_client::{Informer, Store};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The objects of an informer. The watch ends when this value is dropped.
@@ -17,18 +17,19 @@ pub struct Watched<K> {
 }
 
 impl<K: Object> Watched<K> {
-    /// Returns when all objects were read. Each change wakes the engine.
-    pub async fn start(informer: Informer<K>, gate: &Arc<Gate>) -> Watched<K> {
+    /// Returns when all objects were read. Each change notifies `wake`.
+    pub async fn start(informer: Informer<K>, wake: &Arc<Notify>) -> Watched<K> {
         let stop = CancellationToken::new();
         let watched = Watched {
             store: informer.store(),
             changed: Arc::default(),
             _stop: stop.clone().drop_guard(),
         };
-        let (changed, gate) = (watched.changed.clone(), gate.clone());
+        let changed = watched.changed.clone();
+        let wake = wake.clone();
         let mark = move |key: &str| {
             changed.lock().insert(key.to_owned());
-            gate.wake.notify_one();
+            wake.notify_one();
         };
         informer.on_unreadable(mark.clone());
         informer.on_event(move |event| mark(&key_of(&**event.object())));
