@@ -13,7 +13,7 @@ static IDENTITY: Identity = Identity {
     role: "keelson:ingress",
     user: "system:keelson-ingress",
     rules: &[
-        ("", &["services", "namespaces"], READ),
+        ("", &["services", "namespaces", "nodes", "pods"], READ),
         ("", &["events"], &["create", "patch"]),
         ("apiextensions.k8s.io", &["customresourcedefinitions"], READ),
         ("discovery.k8s.io", &["endpointslices"], READ),
@@ -30,7 +30,11 @@ static IDENTITY: Identity = Identity {
             ],
             READ,
         ),
-        ("networking.k8s.io", &["ingresses", "ingressclasses"], READ),
+        (
+            "networking.k8s.io",
+            &["ingresses", "ingressclasses", "networkpolicies"],
+            READ,
+        ),
         ("rbac.authorization.k8s.io", &["roles"], READ),
     ],
 };
@@ -41,6 +45,11 @@ fn options(ctx: &Context) -> Option<Options> {
     let cluster = &state.cluster;
     cluster.is_enabled(Part::Ingress).then(|| Options {
         gateway_addresses: cluster.is_enabled(Part::LoadBalancer) && !cluster.load_balancer_ranges.is_empty(),
+        isolates_namespaces: cluster.options.ingress_isolation,
+        // Another CNI plugin enforces the policies itself.
+        has_network_policies: cluster.is_enabled(Part::NetworkPolicy) || !cluster.has_own_cni(),
+        pod_ranges: cluster.pod_ranges(),
+        service_ranges: cluster.service_cidrs.clone(),
         reserved_ports: vec![
             53,
             state.api_port,

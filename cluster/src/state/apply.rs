@@ -57,6 +57,8 @@ impl Settings {
             service_cidrs,
             ..ClusterSettings::default()
         };
+        // The stored default is off, so that an upgrade stops no traffic.
+        cluster.options.ingress_isolation = true;
         self.apply_to_cluster(&mut cluster)?;
         if cluster_cidr.is_empty() && added.is_empty() {
             used.extend(&cluster.load_balancer_ranges);

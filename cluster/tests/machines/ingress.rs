@@ -36,6 +36,7 @@ fn ingress(cluster: &Cluster) {
     a_rolling_update_loses_no_request(cluster);
     nodes_read_only_the_secrets_of_routes(cluster);
     cluster_names_resolve_and_settings_reach_the_nodes(cluster);
+    a_network_policy_keeps_the_ingresses_of_others_out(cluster);
     master.sh(&format!("{KUBECTL} delete ingress --all"));
     wait_for_closed_ports(cluster);
     master.sh_eventually(&format!("{KUBECTL} get roles,rolebindings 2>&1 | grep 'No resources'"));
@@ -151,6 +152,45 @@ fn cluster_names_resolve_and_settings_reach_the_nodes(c: &Cluster) {
         "{curl} -H 'Host: alias.test' http://{node} && {curl} http://{node}:10254/metrics | grep alias.test"
     ));
     master.sh("kubectl -n kube-system delete configmap keelson-ingress");
+}
+
+/// A new cluster isolates namespaces. The policy admits the nodes, so the kernel's rules would let every Ingress in.
+fn a_network_policy_keeps_the_ingresses_of_others_out(cluster: &Cluster) {
+    let master = &cluster.master;
+    let tenant = "kubectl -n ingress-tenant";
+    master.sh(&format!(
+        "kubectl create namespace ingress-tenant && \
+         {tenant} create service externalname stolen --external-name web.ingress.svc.cluster.local && \
+         {tenant} create ingress stolen --rule 'stolen.test/*=stolen:80'"
+    ));
+    let expect_status = |host: &str, status: u16| {
+        for node in [master, &cluster.worker] {
+            cluster.client.sh_eventually(&format!(
+                "curl -s -m 30 --noproxy '*' -o /dev/null -w '%{{http_code}}' -H 'Host: {host}' http://{} | grep {status}",
+                node.ip
+            ));
+        }
+    };
+    expect_status("stolen.test", 200);
+    let nodes = [master, &cluster.worker].into_iter().flat_map(Machine::ips);
+    let nodes: Vec<_> = nodes
+        .map(|ip| json!({"ipBlock": {"cidr": ipnet::IpNet::from(ip).to_string()}}))
+        .collect();
+    master.apply(json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"namespace": "ingress", "name": "nodes"},
+        "spec": {"podSelector": {}, "ingress": [{"from": nodes}]},
+    }));
+    expect_status("stolen.test", 502);
+    // A change of the Ingress has it checked at once.
+    master.sh(&format!("{tenant} label ingress stolen checked=again"));
+    expect_status("web.test", 200);
+    master.sh_eventually(
+        "keelson problems -n ingress-tenant | grep 'IngressConnectionRefused: Ingress ingress-tenant/stolen .*ingress-isolation'",
+    );
+    master.sh(&format!(
+        "{KUBECTL} delete networkpolicy nodes && {tenant} delete ingress stolen && \
+         kubectl delete namespace ingress-tenant --wait=false"
+    ));
 }
 
 fn gateway_api_is_noticed(cluster: &Cluster) {

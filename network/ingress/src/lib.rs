@@ -7,7 +7,9 @@
 //! Invariants: no port is open and no Service is watched until an Ingress or Gateway of ours exists. A change of
 //! endpoints does not rebuild the table. A route whose access rule cannot be enforced refuses every request. A request
 //! is sent twice only if it is idempotent and has no body. A node reads only the Secrets and ConfigMaps that routes name.
-//! No route reaches the loopback or link-local addresses of the node.
+//! Every connection to a server needs a permit from `guard`, so no route reaches the loopback or link-local addresses of
+//! the node. With [`Options::isolates_namespaces`], a route reaches only what a pod of its namespace could reach, and
+//! what it says about a whole host applies only to the hosts of that namespace.
 //!
 //! Entry points: [`run_proxy`] and [`run_controller`].
 //!
@@ -15,6 +17,7 @@
 
 mod backends;
 mod control;
+mod guard;
 mod htpasswd;
 mod json;
 mod kinds;
@@ -41,6 +44,14 @@ pub struct Options {
     /// Whether each Gateway gets an address of its own from a LoadBalancer Service. If not, Gateways share the
     /// addresses of the nodes.
     pub gateway_addresses: bool,
+    /// Whether the cluster's setting `ingress-isolation` is on. If not, the controller reports what it would change.
+    pub isolates_namespaces: bool,
+    /// Whether anything enforces NetworkPolicies for pods. If not, they do not limit routes either.
+    pub has_network_policies: bool,
+    /// The cluster's ranges for pods.
+    pub pod_ranges: Vec<ipnet::IpNet>,
+    /// The cluster's ranges for Services.
+    pub service_ranges: Vec<ipnet::IpNet>,
     /// The cluster's own ports, on which no Gateway may listen.
     pub reserved_ports: Vec<u16>,
     /// The name of this machine, for Events.

@@ -43,6 +43,8 @@ pub const RESPONSE_HEADERS_MAX: usize = 256;
 pub const HOPS_MAX: u16 = 4;
 /// The addresses of one external name.
 pub const NAME_ADDRESSES_MAX: usize = 32;
+/// The endpoints behind one address of a Service that are checked against NetworkPolicies.
+pub const CHECKED_ENDPOINTS_MAX: usize = 1024;
 /// The pairs of external name and address to which a node keeps connections.
 pub const EXTERNAL_ENDPOINTS_MAX: usize = 2048;
 /// The pairs of Ingress and client address whose rate a node remembers.

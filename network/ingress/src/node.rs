@@ -1,7 +1,8 @@
 //! The proxy of one node: keeps its table, endpoints and ports in step with the API.
 
 use crate::Options;
-use crate::serve::egress::{Egress, is_routable};
+use crate::guard::services::{BY_SERVICE, Services, service_of};
+use crate::serve::egress::is_routable;
 use crate::serve::observe::METRICS_PORT;
 use crate::serve::{Listen, Proxy};
 use crate::sources::{Reader, Sources};
@@ -19,7 +20,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a taken port is tried again and idle connections are closed.
 const UPKEEP_PERIOD: Duration = Duration::from_secs(5);
-const BY_SERVICE: &str = "ingress/service";
 
 /// Serves Ingresses and Gateways on this node until `stop`. A port that cannot be opened is reported by an Event.
 pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: CancellationToken) {
@@ -30,13 +30,10 @@ pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: C
         open: BTreeMap::new(),
     };
     let mut sources = Sources::new(options.clone(), client, Reader::Proxy);
-    let proxy = Proxy::new(
-        sources.secrets.secrets.clone(),
-        &options,
-        Egress::new(&options, is_routable),
-    );
+    let proxy = Proxy::new(sources.secrets.secrets.clone(), &options, is_routable);
     let _end = proxy.end.token().drop_guard_ref();
-    stop.run_until_cancelled(follow(&mut sources, &proxy, ports)).await;
+    stop.run_until_cancelled(follow(&options, &mut sources, &proxy, ports))
+        .await;
     proxy.tasks.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, proxy.tasks.wait()).await.is_err() {
         tracing::info!(
@@ -46,26 +43,38 @@ pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: C
     }
 }
 
-async fn follow(sources: &mut Sources, proxy: &Arc<Proxy>, mut ports: Ports) {
+async fn follow(options: &Options, sources: &mut Sources, proxy: &Arc<Proxy>, mut ports: Ports) {
+    let InformerFactory { client, stop, .. } = sources.watcher.factory.clone();
     let mut slices = None;
     let mut upkeep = tokio::time::interval(UPKEEP_PERIOD);
     upkeep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         let (mut plan, _) = sources.plan(&[]).await;
         plan.statuses = Vec::new();
+        plan.connections = Vec::new();
         if plan.in_use {
             let slices = slices.get_or_insert_with(|| follow_slices(&sources.watcher.factory, proxy.clone()));
             slices.wait_synced().await;
+            if let Some(services) = sources.services() {
+                proxy.guard.use_services(|| Services::new(services, slices.store()));
+            }
+            if options.isolates_namespaces {
+                proxy.guard.watch_policies(&client, &stop).await;
+            }
             proxy
                 .backends
                 .add(&plan.services, &|service| slices.store().by_index(BY_SERVICE, service));
         }
+        let has_relays = plan.table.sites.values().any(|site| !site.streams.is_empty());
         proxy.set_table(std::mem::take(&mut plan.table));
         let mut changed = std::pin::pin!(sources.watcher.wait());
         if !plan.in_use {
             proxy.backends.retain(&plan.services);
         }
         loop {
+            if has_relays || proxy.guard.has_policies() {
+                proxy.guard.watch_nodes(&client, &stop);
+            }
             ports.update(proxy, &plan);
             tokio::select! {
                 () = &mut changed => break,
@@ -97,15 +106,6 @@ fn follow_slices(factory: &InformerFactory, proxy: Arc<Proxy>) -> InformerHandle
         }
     });
     slices
-}
-
-fn service_of(slice: &EndpointSlice) -> Option<String> {
-    // The API server keeps loopback and link-local addresses out of IP slices only, and `127.0.0.1` is a valid FQDN.
-    if slice.address_type == "FQDN" {
-        return None;
-    }
-    let name = slice.metadata.labels.as_ref()?.get("kubernetes.io/service-name")?;
-    Some(format!("{}/{name}", slice.metadata.namespace.as_ref()?))
 }
 
 struct Ports {

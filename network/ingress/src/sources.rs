@@ -9,7 +9,7 @@ use crate::translate::{self, Cache, Input, Object, Objects, Plan};
 use crate::{CONFIG_MAP, Options, ROLE};
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::informer::{InformerHandle, key_of, split_key};
-use keelson_client::{Client, DynamicObject, Event, Informer, InformerFactory, ListParams};
+use keelson_client::{Client, DynamicObject, Event, Informer, InformerFactory, ListParams, Store};
 use keelson_machinery::codec::WITHOUT_MANAGED_FIELDS;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -176,6 +176,16 @@ impl Sources {
     /// The GatewayClasses, if Gateway API is installed.
     pub fn gateway_classes(&self) -> Option<&Watch> {
         self.gateway_api.as_ref().map(|([classes, ..], _)| classes)
+    }
+
+    /// Returns all Services, from the moment when an Ingress or Gateway is ours.
+    pub fn services(&self) -> Option<Store<Service>> {
+        self.services.as_ref().map(InformerHandle::store)
+    }
+
+    /// Returns all Ingresses, of any class.
+    pub fn ingresses(&self) -> Vec<Object> {
+        self.ingresses.informer.store().list()
     }
 
     /// Translates the current objects. The flag is false if some could not be read yet; another turn follows then.

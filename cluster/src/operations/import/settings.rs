@@ -99,6 +99,8 @@ pub fn new_state(settings: &Settings, config: &Config, report: &ImportReport) ->
     let mut machine = settings.clone();
     // Kubeconfigs name this port, so the next free one will not do.
     machine.api_port = machine.api_port.filter(|port| *port != 0).or(Some(6443));
+    // The imported Ingresses may rely on what isolation refuses.
+    machine.ingress_isolation.get_or_insert(false);
     let mut state = plan::complete(State::choose(&machine)?, config, false)?;
     let first = state.link_ips();
     let used: Vec<_> = report.nodes.values().flatten().collect();

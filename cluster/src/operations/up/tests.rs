@@ -76,6 +76,7 @@ fn sample(setting: &Setting) -> (&'static str, Effect) {
         | "vxlan"
         | "pod-network-external-ip"
         | "secrets-encryption"
+        | "ingress-isolation"
         | "etcd-s3"
         | "etcd-s3-insecure"
         | "etcd-s3-skip-ssl-verify" => "true",
@@ -217,6 +218,17 @@ fn every_row_is_parsed_alike_from_flag_and_file_on_a_new_machine() {
             setting.removal == Removal::Keeps,
             "{key}"
         );
+    }
+}
+
+#[test]
+fn ingress_isolation_is_on_only_for_a_new_cluster() {
+    let mut upgraded = Machine::new();
+    assert_eq!(upgraded.start("", &[]).unwrap()["ingress-isolation"], false);
+    for (file, expected) in [("", true), ("ingress-isolation: false", false)] {
+        let config = upgraded.resolve(None, format!("node-name: n\n{file}"), &[]).unwrap();
+        let state = State::choose(&config.settings).unwrap();
+        assert_eq!(state.cluster.options.ingress_isolation, expected, "{file}");
     }
 }
 

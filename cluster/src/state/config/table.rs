@@ -301,6 +301,12 @@ settings! {
         cluster_dns: Vec<IpAddr> = list("IP", IpAddr::from_str),
             scope: Cluster, mutable: false, secret: No, removal: Keeps, default: "the tenth address of --service-cidr",
             show: |state| json!(state.dns_service_ips());
+
+        /// Let an Ingress reach only what NetworkPolicies allow a pod of its namespace to reach, and act only on the
+        /// hosts of its namespace
+        ingress_isolation: bool = switch(),
+            scope: Cluster, mutable: true, secret: No, removal: Keeps,
+            default: "true for a new cluster, false for one that was upgraded or imported";
     }
 
     // Settings of a control-plane node that have a field in `State`.

@@ -2,21 +2,27 @@
 //! proxies read Secrets and ConfigMaps.
 
 mod addresses;
+pub mod audit;
 mod writer;
 
 use crate::kinds::{Kind, ROLES};
+use crate::serve::egress::is_routable;
 use crate::sources::{Reader, Sources, Watch};
 use crate::translate::{PROXY_NAME_LABEL, Plan};
 use crate::warnings::Warnings;
 use crate::{CLASS, COMPONENT, CONTROLLER, Options, ROLE};
 use addresses::NodeAddresses;
+use audit::{Audit, Subjects};
 use keelson_client::informer::split_key;
 use keelson_client::{Client, ListParams};
 use keelson_stdx::Backoff;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use writer::Writer;
 
 const BINDINGS: Kind = Kind(ROLES.0, "v1", "rolebindings", "RoleBinding");
@@ -34,13 +40,23 @@ async fn control(options: Options, client: Client) {
     let [roles, bindings] = [ROLES, BINDINGS].map(|kind| sources.watcher.watch_roles(kind));
     let (mut nodes, mut services) = (None, None);
     let mut retry = RETRY;
+    let subjects = watch::Sender::default();
+    let mut audit = None;
     loop {
-        let (plan, complete) = sources
+        let (mut plan, complete) = sources
             .plan(&nodes.as_ref().map(NodeAddresses::list).unwrap_or_default())
             .await;
         if plan.in_use && nodes.is_none() {
             nodes = Some(NodeAddresses::follow(&sources.watcher).await);
             continue;
+        }
+        subjects.send_replace(Arc::new(Subjects::take_from(&mut plan, sources.ingresses())));
+        if let Some(all_services) = sources.services() {
+            // It waits for DNS, which must not hold up the statuses.
+            audit.get_or_insert_with(|| {
+                let audit = Audit::new(options.clone(), client.clone(), all_services, is_routable);
+                AbortOnDropHandle::new(tokio::spawn(audit.run(subjects.subscribe())))
+            });
         }
         let mut writer = Writer {
             client: &client,

@@ -78,6 +78,15 @@ impl Writer<'_> {
         self.send(Method::PATCH, path, &patch).await;
     }
 
+    /// Sets annotations of an Ingress, and removes those whose value is null.
+    pub async fn annotate_ingress(&mut self, ingress: &Object, annotations: Value) {
+        let path = INGRESS
+            .api(self.client, ingress.namespace())
+            .path(Some(ingress.name()), None);
+        let patch = json!({"metadata": {"uid": ingress.metadata.uid, "annotations": annotations}});
+        self.send(Method::PATCH, path, &patch).await;
+    }
+
     async fn create(&mut self, kind: Kind, object: &Value) {
         let mut object = object.clone();
         object["apiVersion"] = kind.api_version().into();

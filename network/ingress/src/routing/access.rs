@@ -1,7 +1,8 @@
 //! Who may use a route, and how much.
 
 use super::pattern::Pattern;
-use super::template::{Template, Url};
+use super::rule::ServerUrl;
+use super::template::Template;
 use crate::secrets::{Authorities, UsersFormat};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use ipnet::IpNet;
@@ -56,7 +57,7 @@ pub struct BasicAuth {
 /// A service that decides about each request, as with nginx's `auth_request`.
 #[derive(PartialEq)]
 pub struct ExternalAuth {
-    pub url: Url,
+    pub url: ServerUrl,
     pub method: Method,
     pub request_headers: Vec<(HeaderName, Template)>,
     /// The headers of its response that the backend gets.

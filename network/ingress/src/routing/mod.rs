@@ -3,6 +3,7 @@
 pub mod access;
 pub mod config;
 pub mod hosts;
+pub mod owners;
 pub mod path;
 pub mod pattern;
 pub mod rule;
@@ -12,6 +13,7 @@ use crate::secrets::Authorities;
 use hosts::Hosts;
 use http::request::Parts;
 use http::{HeaderName, Method};
+use owners::{HostOwners, Supplier};
 use pattern::Pattern;
 use percent_encoding::percent_decode_str;
 use rule::Rule;
@@ -64,8 +66,10 @@ impl Table {
 #[derive(Default)]
 pub struct Site {
     pub tls: bool,
-    /// The keys of TLS Secrets, by server name.
-    pub certificates: Hosts<Vec<String>>,
+    /// By server name. Read them through [`Site::certificates_for`], which respects the owners.
+    pub certificates: Hosts<Vec<Certificate>>,
+    /// It is empty unless namespaces are isolated.
+    pub owners: Arc<HostOwners>,
     /// The routes of each Gateway listener. Only the most specific listener sees a request.
     pub listeners: Hosts<Routes>,
     pub ingresses: Arc<Routes>,
@@ -73,6 +77,14 @@ pub struct Site {
     pub client_authorities: Hosts<Vec<Arc<Authorities>>>,
     pub streams: Hosts<StreamListener>,
     pub proxy_protocol: bool,
+}
+
+/// The statement of an Ingress or a Gateway that a host has TLS.
+#[derive(Clone)]
+pub struct Certificate {
+    /// The key of the Secret, if there is a valid one.
+    pub secret: Option<String>,
+    pub supplier: Supplier,
 }
 
 /// Routes whole connections by their TLS server name.
@@ -90,14 +102,46 @@ pub enum Destination {
 }
 
 impl Site {
+    /// Returns the certificates that apply to a server name, the most specific first, each with the rank of its pattern.
+    pub fn certificates_for<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (usize, &'a Certificate)> {
+        let owner = self.owners.find(name);
+        self.certificates
+            .matching(name)
+            .flat_map(|(rank, certificates)| certificates.iter().map(move |certificate| (rank, certificate)))
+            .filter(move |(_, certificate)| owner.is_none_or(|owner| owner.admits_certificate(&certificate.supplier)))
+    }
+
+    /// Returns whether `host` has TLS, as a route of `namespace` sees it. A certificate for all hosts does not count.
+    pub fn has_tls(&self, host: &str, namespace: &str) -> bool {
+        // A namespace that shares another's host still keeps its own paths from being served in plain text.
+        let is_own =
+            |certificate: &Certificate| matches!(&certificate.supplier, Supplier::Ingress(own) if **own == *namespace);
+        let mut named = self.certificates.matching(host).filter(|(rank, _)| *rank > 0);
+        named.any(|(_, certificates)| certificates.iter().any(is_own))
+            || self.certificates_for(host).any(|(rank, _)| rank > 0)
+    }
+
+    /// Returns the CAs whose certificates the clients of a server name are asked for.
+    pub fn client_authorities_for(&self, name: &str) -> &[Arc<Authorities>] {
+        let least_rank = self.owners.find(name).map_or(0, |owner| owner.rank);
+        match self.client_authorities.matching(name).next() {
+            Some((rank, authorities)) if rank >= least_rank => authorities,
+            _ => &[],
+        }
+    }
+
     /// Who takes a connection for this server name. The more specific host wins, then the stream.
     pub fn destination(&self, name: &str) -> Destination {
         let listener = self.listeners.matching(name).next();
         let listener = listener.map(|(rank, routes)| routes.0.matching(name).next().map_or(rank, |(rank, _)| rank));
         let http = listener.max(self.ingresses.0.matching(name).next().map(|(rank, _)| rank));
+        let owner = self.owners.find(name);
+        let may_take =
+            |route: &Route| owner.is_none_or(|owner| owner.admits_gateway_route(&route.rule.origin.namespace));
         if let Some((_, listener)) = self.streams.matching(name).next()
             && let Some((rank, routes)) = listener.routes.0.matching(name).next()
-            && let Some(route) = routes.first().filter(|_| Some(rank) >= http)
+            && Some(rank) >= http
+            && let Some(route) = routes.iter().find(|route| may_take(route))
         {
             return Destination::Stream {
                 rule: route.rule.clone(),
@@ -114,17 +158,17 @@ impl Site {
     /// The route of a request. Between an Ingress and an HTTPRoute the more specific host wins, then the HTTPRoute.
     pub fn route(&self, host: &str, path: &str, request: &Parts) -> Option<&Route> {
         let listener = self.listeners.matching(host).next().map(|(_, routes)| routes);
-        let found = [Some(&*self.ingresses), listener]
-            .into_iter()
-            .flatten()
-            .filter_map(|routes| {
-                routes.0.matching(host).find_map(|(rank, routes)| {
-                    routes.iter().find_map(|route| match route.when.matches(path, request) {
-                        Some(matches) => matches.then_some((rank, &**route)),
-                        None => Some((rank, &*UNDECIDED)),
-                    })
-                })
-            });
+        let owner = self.owners.find(host);
+        // A wildcard or a rule for all hosts does not take what another namespace's host leaves unmatched.
+        let of_ingress = self.ingresses.find(host, path, request, |rank, route| {
+            owner.is_none_or(|owner| rank >= owner.rank || owner.admits(&route.rule.origin.namespace))
+        });
+        let of_gateway = listener.and_then(|routes| {
+            routes.find(host, path, request, |rank, route| {
+                owner.is_none_or(|owner| rank >= owner.rank || owner.admits_gateway_route(&route.rule.origin.namespace))
+            })
+        });
+        let found = of_ingress.into_iter().chain(of_gateway);
         found.max_by_key(|(rank, _)| *rank).map(|(_, route)| route)
     }
 }
@@ -137,6 +181,34 @@ impl Routes {
     /// Adds a route.
     pub fn add(&mut self, host: &str, wildcard: hosts::Wildcard, route: Arc<Route>) {
         self.0.entry(host, wildcard).push(route);
+    }
+
+    /// Returns the first route that matches and that `may_take` accepts, with the rank of its host.
+    fn find(
+        &self,
+        host: &str,
+        path: &str,
+        request: &Parts,
+        may_take: impl Fn(usize, &Route) -> bool,
+    ) -> Option<(usize, &Route)> {
+        self.0.matching(host).find_map(|(rank, routes)| {
+            let mut candidates = routes.iter().filter(|route| may_take(rank, route));
+            candidates.find_map(|route| match route.when.matches(path, request) {
+                Some(matches) => matches.then_some((rank, &**route)),
+                None => Some((rank, &*UNDECIDED)),
+            })
+        })
+    }
+
+    /// Returns whether a pattern of at least this rank has a route for every path of `host`.
+    pub fn covers_all_paths(&self, host: &str, least_rank: usize) -> bool {
+        let takes_all = |route: &Arc<Route>| match &route.when.path {
+            PathMatch::Prefix(path) | PathMatch::StartsWith(path) => matches!(path.as_str(), "" | "/"),
+            PathMatch::Fallback => true,
+            _ => false,
+        };
+        let mut patterns = self.0.matching(host);
+        patterns.any(|(rank, routes)| rank >= least_rank && routes.iter().any(takes_all))
     }
 
     /// Orders the routes. Among routes of equal precedence, the one added first wins.

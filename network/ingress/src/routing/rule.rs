@@ -6,6 +6,7 @@ use super::template::{Template, Url};
 use super::{PathMatch, TextMatch};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use keelson_net::tls::ClientConfig;
+use keelson_network_policy::Source;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -100,7 +101,7 @@ pub struct Mirror {
 pub enum MirrorTarget {
     Backend(Backend),
     /// With the `Host` header, if it is not that of the URL.
-    Url(Url, Option<Template>),
+    Url(ServerUrl, Option<Template>),
 }
 
 /// When a request goes to another endpoint, beside a failed connection.
@@ -223,8 +224,9 @@ impl HeaderEdits {
 }
 
 /// A port of a Service.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Backend {
+    pub principal: Principal,
     /// `namespace/name`.
     pub service: String,
     /// The name under which EndpointSlices list the port.
@@ -234,6 +236,37 @@ pub struct Backend {
     pub tls: Option<Arc<BackendTls>>,
     /// Takes the place of EndpointSlices.
     pub external: Option<Arc<External>>,
+}
+
+/// On whose behalf the proxy connects to a server.
+#[derive(Clone, PartialEq)]
+pub enum Principal {
+    /// A tenant has chosen the server, so NetworkPolicies apply as they do to this pod.
+    Pod(Arc<Source>),
+    /// The settings for all routes name the server.
+    Administrator,
+}
+
+/// A URL that the proxy requests, and on whose behalf.
+#[derive(PartialEq)]
+pub struct ServerUrl {
+    pub url: Url,
+    pub principal: Principal,
+}
+
+impl ServerUrl {
+    /// Returns the server, once the URL's host and scheme are known.
+    pub fn backend(&self, host: String, tls: bool) -> Backend {
+        let port = self.url.port.unwrap_or(if tls { 443 } else { 80 });
+        Backend {
+            principal: self.principal.clone(),
+            service: String::new(),
+            port: String::new(),
+            protocol: Protocol { tls, http2: false },
+            tls: None,
+            external: Some(Arc::new(External { host, port })),
+        }
+    }
 }
 
 /// A server that is known by its DNS name or address.

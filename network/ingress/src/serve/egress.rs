@@ -60,7 +60,7 @@ impl Egress {
     }
 
     /// The endpoints of a server, beginning with a random one.
-    pub(super) async fn endpoints(&self, External { host, port }: &External) -> Result<Vec<Arc<Endpoint>>, BoxError> {
+    pub async fn endpoints(&self, External { host, port }: &External) -> Result<Vec<Arc<Endpoint>>, BoxError> {
         let mut addresses = match host.trim_matches(['[', ']']).parse() {
             Ok(address) => vec![address],
             Err(_) => {

@@ -175,11 +175,10 @@ fn needs_https(request: &Routed, table: &Table) -> bool {
     match request.route.rule.filters.https_redirect {
         HttpsRedirect::Never => false,
         HttpsRedirect::Always => true,
-        // A certificate for all hosts (no literal characters) does not count.
         HttpsRedirect::IfHostHasTls => table
             .sites
             .get(&(None, 443))
-            .is_some_and(|site| site.certificates.matching(request.host).any(|(literal, _)| literal > 0)),
+            .is_some_and(|site| site.has_tls(request.host, &request.route.rule.origin.namespace)),
     }
 }
 

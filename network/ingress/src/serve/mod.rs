@@ -23,6 +23,7 @@ mod variables;
 
 use crate::Options;
 use crate::backends::Backends;
+use crate::guard::Guard;
 use crate::routing::access::is_in;
 use crate::routing::{Destination, Table};
 use crate::secrets::Secrets;
@@ -36,7 +37,7 @@ use keelson_net::tls::HANDSHAKE_TIMEOUT;
 use keelson_net::{Connections, ThreadPool};
 use rustix::net::sockopt;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -80,6 +81,8 @@ pub struct Proxy {
     /// A request stays on one thread from its client to its backend and back, and never waits behind the control plane.
     threads: ThreadPool,
     pub egress: egress::Egress,
+    pub guard: Guard,
+    relayed: stream::RelayedHandshakes,
     pub observer: observe::Observer,
     limiter: Arc<limiter::Limiter>,
     decisions: external_auth::Cache,
@@ -102,8 +105,8 @@ struct Peer {
 }
 
 impl Proxy {
-    /// A proxy without routes or ports.
-    pub fn new(secrets: Arc<Secrets>, options: &Options, egress: egress::Egress) -> Arc<Proxy> {
+    /// Returns a proxy without routes or ports. It connects only to addresses that `may_reach` accepts.
+    pub fn new(secrets: Arc<Secrets>, options: &Options, may_reach: fn(IpAddr) -> bool) -> Arc<Proxy> {
         let connections = Connections::new(CONNECTIONS_MAX);
         let limit = connections.capacity();
         let (cores, end) = (
@@ -117,7 +120,9 @@ impl Proxy {
             tasks: TaskTracker::new(),
             threads: ThreadPool::new("ingress", cores, end.clone()),
             end: end.drop_guard(),
-            egress,
+            egress: egress::Egress::new(options, may_reach),
+            guard: Guard::new(options, may_reach),
+            relayed: Default::default(),
             observer: observe::Observer::new(options.access_log.clone(), options.metrics.clone()),
             limiter: Arc::default(),
             decisions: Default::default(),
@@ -192,12 +197,17 @@ impl Proxy {
             used: AtomicBool::new(false),
         };
         let mut stream: Box<dyn Stream> = if has_streams {
-            let (name, stream) = timeout(HANDSHAKE_TIMEOUT, Box::pin(stream::server_name(stream))).await??;
-            let destination = peer.proxy.table.load().site(local).map(|site| site.destination(&name));
+            let (hello, stream) = timeout(HANDSHAKE_TIMEOUT, Box::pin(stream::read_hello(stream))).await??;
+            let destination = peer
+                .proxy
+                .table
+                .load()
+                .site(local)
+                .map(|site| site.destination(&hello.server_name));
             match destination {
                 Some(Destination::Http) => stream,
                 Some(Destination::Stream { rule, terminates }) => {
-                    return Box::pin(stream::relay(peer, stream, rule, terminates)).await;
+                    return Box::pin(stream::relay(peer, &hello, stream, rule, terminates)).await;
                 }
                 Some(Destination::None) | None => return Err("no route has this server name".into()),
             }

@@ -3,16 +3,17 @@
 use super::body::Upload;
 use super::{BoxError, HEAD_BYTES_MAX, Stream, tls};
 use crate::backends::Endpoint;
+use crate::guard::Permit;
 use crate::limits::RESPONSE_HEADERS_MAX;
 use crate::routing::rule::{BackendTls, Protocol};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use keelson_net::http2::{ReadAhead, client_builder};
 use parking_lot::Mutex;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 const IDLE_CONNECTIONS_MAX: usize = 256;
@@ -34,12 +35,18 @@ pub(super) struct Link<'a> {
 }
 
 /// What requests must agree on to share a connection: one that is unverified, or has shown another route's
-/// certificate, is not as good as any. One of another thread would wake that thread for each request.
-type Key = (Protocol, Option<u64>, ThreadId);
+/// certificate, is not as good as any. One of another thread would wake that thread for each request. The
+/// connections for a cluster IP may lead to different pods.
+type Key = (Protocol, Option<u64>, ThreadId, SocketAddr);
 
 impl Link<'_> {
-    fn key(self) -> Key {
-        (self.protocol, self.tls.map(|tls| tls.id), std::thread::current().id())
+    fn key(self, permit: &Permit) -> Key {
+        (
+            self.protocol,
+            self.tls.map(|tls| tls.id),
+            std::thread::current().id(),
+            permit.address(),
+        )
     }
 }
 
@@ -87,8 +94,8 @@ pub(super) struct Lease {
 
 impl Lease {
     /// A pooled connection. One of HTTP/1.1 has been idle for less than `idle_max`.
-    pub fn reuse(endpoint: &Arc<Endpoint>, link: Link, idle_max: Duration) -> Option<Lease> {
-        let key = link.key();
+    pub fn reuse(endpoint: &Arc<Endpoint>, permit: &Permit, link: Link, idle_max: Duration) -> Option<Lease> {
+        let key = link.key(permit);
         let mut pool = endpoint.pool.0.lock();
         let now = Instant::now();
         let at = pool.iter().rposition(|pooled| {
@@ -111,9 +118,9 @@ impl Lease {
     }
 
     /// A new connection. Its later errors reach the requests that use it.
-    pub async fn connect(endpoint: Arc<Endpoint>, link: Link<'_>) -> Result<Lease, BoxError> {
-        let (protocol, key) = (link.protocol, link.key());
-        let stream = TcpStream::connect(endpoint.address).await?;
+    pub async fn connect(endpoint: Arc<Endpoint>, permit: Permit, link: Link<'_>) -> Result<Lease, BoxError> {
+        let (protocol, key) = (link.protocol, link.key(&permit));
+        let stream = permit.connect().await?;
         stream.set_nodelay(true)?;
         let stream: Box<dyn Stream> = if protocol.tls {
             tls::connect(stream, link).await?

@@ -43,12 +43,10 @@ pub(super) async fn accept(
             .clone()
             .map_err(io::Error::other)?;
         let table = proxy.table.load();
-        let authorities = table
-            .site(peer.local)
-            .and_then(|site| site.client_authorities.matching(name).next());
-        let mut config = Arc::unwrap_or_clone(match authorities.filter(|(_, all)| is_http && !all.is_empty()) {
+        let authorities = table.site(peer.local).map(|site| site.client_authorities_for(name));
+        let mut config = Arc::unwrap_or_clone(match authorities.filter(|all| is_http && !all.is_empty()) {
             // It has no sessions to resume, which could have begun without a certificate.
-            Some((_, all)) => {
+            Some(all) => {
                 asked_for = Some(name.to_owned());
                 let roots = Vec::from_iter(all.iter().map(|authorities| &authorities.roots));
                 let names = roots.iter().flat_map(|roots| roots.certificates());
@@ -87,9 +85,8 @@ fn certificate(proxy: &Proxy, local: SocketAddr, name: &str) -> Option<Identity>
     let table = proxy.table.load();
     let keys = table
         .site(local)?
-        .certificates
-        .matching(name)
-        .flat_map(|(_, keys)| keys);
+        .certificates_for(name)
+        .filter_map(|(_, certificate)| certificate.secret.as_ref());
     let mut candidates = keys.filter_map(|key| proxy.secrets.certificate(key)).peekable();
     let first = candidates.peek().cloned();
     candidates

@@ -74,16 +74,27 @@ impl<'a> Target<'a> {
         while let Some(endpoint) = next.take().or_else(|| self.choose(exchange, &resolved, &failed)) {
             let address = endpoint.address;
             status = StatusCode::BAD_GATEWAY;
+            let permit = match exchange.peer.proxy.guard.permit(self.backend, address) {
+                Ok(permit) => permit,
+                Err(refusal) => {
+                    tracing::debug!(%address, %refusal, "a route may not reach an endpoint");
+                    failed.push(address);
+                    continue;
+                }
+            };
             // Only the first try uses the pool. A stale connection does not count against its endpoint.
             let pooled = idle_max
                 .take()
-                .and_then(|idle_max| Lease::reuse(&endpoint, self.link, idle_max));
+                .and_then(|idle_max| Lease::reuse(&endpoint, &permit, self.link, idle_max));
             let mut lease = if let Some(lease) = pooled {
                 lease
             } else {
                 failed.push(address);
                 exchange.allow(exchange.timeouts.connect);
-                match exchange.in_time(Box::pin(Lease::connect(endpoint, self.link))).await {
+                match exchange
+                    .in_time(Box::pin(Lease::connect(endpoint, permit, self.link)))
+                    .await
+                {
                     Some(Ok(lease)) => lease,
                     Some(Err(error)) => {
                         tracing::debug!(%address, %error, "cannot connect to an endpoint");
@@ -135,15 +146,23 @@ impl<'a> Target<'a> {
         Err(status)
     }
 
-    /// A bare connection to an endpoint.
+    /// Opens a bare connection to an endpoint, for a relay.
     pub async fn connect(&self, exchange: &Exchange) -> Option<TcpStream> {
         let (resolved, mut failed) = (self.resolve(exchange).await.ok()?, Vec::new());
         loop {
             let address = self.choose(exchange, &resolved, &failed)?.address;
+            failed.push(address);
+            let proxy = &exchange.peer.proxy;
+            let permit = match proxy.guard.permit_relay(self.backend, address, &proxy.table.load()) {
+                Ok(permit) => permit,
+                Err(refusal) => {
+                    tracing::debug!(%address, %refusal, "a connection may not be relayed to an endpoint");
+                    continue;
+                }
+            };
             exchange.allow(exchange.timeouts.connect);
-            match exchange.in_time(TcpStream::connect(address)).await {
-                Some(Ok(stream)) => return Some(stream),
-                _ => failed.push(address),
+            if let Some(Ok(stream)) = exchange.in_time(permit.connect()).await {
+                return Some(stream);
             }
         }
     }

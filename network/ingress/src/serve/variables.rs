@@ -5,13 +5,12 @@ use super::request::Routed;
 use crate::limits::EXPANDED_BYTES_MAX;
 use crate::routing::PathMatch;
 use crate::routing::pattern::Groups;
-use crate::routing::rule::{Backend, External, Protocol, Rewrite};
-use crate::routing::template::{Piece, Template, Url};
+use crate::routing::rule::{Backend, Rewrite, ServerUrl};
+use crate::routing::template::{Piece, Template};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, Uri, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::borrow::Cow;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// What is escaped in a component of a URL.
@@ -128,19 +127,14 @@ impl Routed<'_> {
     }
 
     /// The server of a URL, its `Host` header, and the target on it.
-    pub fn locate(&self, url: &Url, head: &Parts) -> Result<(Backend, HeaderValue, Uri), StatusCode> {
+    pub fn locate(&self, server: &ServerUrl, head: &Parts) -> Result<(Backend, HeaderValue, Uri), StatusCode> {
+        let url = &server.url;
         let (host, tls) = (self.text(&url.host, head), url.tls.unwrap_or(self.client.https));
         let header = host.parse().map_err(|_| StatusCode::BAD_REQUEST)?;
         let target = absolute(self.text(&url.target, head))
             .try_into()
             .map_err(|_| StatusCode::BAD_REQUEST)?;
-        let port = url.port.unwrap_or(if tls { 443 } else { 80 });
-        let backend = Backend {
-            external: Some(Arc::new(External { host, port })),
-            protocol: Protocol { tls, http2: false },
-            ..Backend::default()
-        };
-        Ok((backend, header, target))
+        Ok((server.backend(host, tls), header, target))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::peers::scripted;
 use super::*;
 
-fn external_name(name: &str, port: u16) -> Value {
+pub fn external_name(name: &str, port: u16) -> Value {
     object(
         "Service",
         "external",
@@ -39,10 +39,11 @@ async fn an_external_name_is_resolved_by_the_clusters_dns() {
 
 #[tokio::test]
 async fn no_route_reaches_a_server_on_the_nodes_loopback() {
-    let (f, (port, mut requests)) = (
-        Fixture::reaching(crate::serve::egress::is_routable).await,
-        scripted().await,
-    );
+    // One address of loopback stands for a pod.
+    const POD: [u8; 4] = [127, 1, 0, 1];
+    let f = Fixture::reaching(|ip| ip == IpAddr::from(POD) || crate::serve::egress::is_routable(ip)).await;
+    let pod = SocketAddr::from((POD, backend_at("127.1.0.1", "a").await));
+    let (port, mut requests) = scripted().await;
     for (host, warnings) in [
         ("127.0.0.1", 3),
         ("localhost", 3),
@@ -56,7 +57,11 @@ async fn no_route_reaches_a_server_on_the_nodes_loopback() {
             ingress("a/ Prefix a", &[("auth-url", &url)]),
             ingress("e/ Prefix external", &[]),
             external_name(host, port),
+            ingress("slice/ Prefix b", &[]),
         ]);
+        f.point("x/a", pod);
+        f.point("x/b", ([127, 0, 0, 1], port).into());
+        f.check(&[("GET slice/", "502 Bad")]).await;
         assert_eq!(plan.warnings.len(), warnings, "{host}");
         f.check(&[("GET m/", "<a "), ("GET a/", "HTTP/1.1 50"), ("GET e/", "HTTP/1.1 50")])
             .await;

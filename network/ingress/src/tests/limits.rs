@@ -198,7 +198,10 @@ fn only_routed_ports_have_endpoints_and_a_namespace_has_a_limit() {
         let backend = |n| Backend {
             service: service.into(),
             port: format!("p{n:05}"),
-            ..Backend::default()
+            principal: crate::routing::rule::Principal::Administrator,
+            protocol: Default::default(),
+            tls: None,
+            external: None,
         };
         (0..20_000).filter(|n| backends.is_ready(&backend(*n))).count()
     };

@@ -6,6 +6,7 @@ mod config;
 mod external;
 mod gateways;
 mod ingresses;
+mod isolation;
 mod limits;
 mod nginx;
 mod pcre;
@@ -14,7 +15,6 @@ mod protocols;
 
 use crate::Options;
 use crate::json::Fields;
-use crate::serve::egress::Egress;
 use crate::serve::{Listen, Proxy};
 use crate::translate::{Cache, Input, Object, Objects, Plan, translate};
 use http_body_util::{BodyExt, Full};
@@ -55,15 +55,19 @@ impl Fixture {
 
     /// With a guard for external addresses. The tests' own servers are on loopback, which the real one refuses.
     async fn reaching(may_reach: fn(IpAddr) -> bool) -> Fixture {
+        Fixture::with_options(may_reach, Options::default()).await
+    }
+
+    async fn with_options(may_reach: fn(IpAddr) -> bool, options: Options) -> Fixture {
         let directory = tempfile::tempdir().unwrap();
         let options = Options {
             reserved_ports: vec![6443],
             name_servers: vec![peers::name_server().await],
             cluster_domain: "cluster.local".into(),
             access_log: directory.path().join("access.log"),
-            ..Options::default()
+            ..options
         };
-        let proxy = Proxy::new(Arc::default(), &options, Egress::new(&options, may_reach));
+        let proxy = Proxy::new(Arc::default(), &options, may_reach);
         let ports = [80, 443].map(|port| {
             let (address, listen) = listener();
             (port, (address, proxy.open(port, &listen).unwrap()))
@@ -134,6 +138,15 @@ impl Fixture {
             .refresh(service, &|_| endpoints.iter().map(slice).collect());
     }
 
+    /// Gives a Service one endpoint at any address, as a hand-made EndpointSlice does.
+    fn point(&self, service: &str, address: SocketAddr) {
+        let slice =
+            json!({"ports": [{"name": "web", "port": address.port()}], "endpoints": [{"addresses": [address.ip()]}]});
+        self.proxy
+            .backends
+            .refresh(service, &|_| vec![from_value(slice.clone()).unwrap()]);
+    }
+
     fn secret(&self, key: &str, files: &[(&str, &str)]) {
         let data = files
             .iter()
@@ -173,7 +186,11 @@ impl Fixture {
 /// Answers with `<name target>`, the headers, the body and the peer. `/echo` streams the body back, `/socket` echoes
 /// after an upgrade, and `/hang` never answers.
 async fn backend(name: &'static str) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    backend_at("127.0.0.1", name).await
+}
+
+async fn backend_at(ip: &str, name: &'static str) -> u16 {
+    let listener = TcpListener::bind((ip, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         while let Ok((stream, peer)) = listener.accept().await {

@@ -7,10 +7,12 @@ use keelson_net::client::{Alpn, Route};
 use keelson_net::tls::{self, Clients};
 use keelson_pki::KeyPair;
 use rcgen::{CertificateParams, CertifiedIssuer, DnType};
+use std::net::Ipv4Addr;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-/// Knows the names below `x.svc.cluster.local`, which are all 127.0.0.1.
+/// Knows the names below `x.svc.cluster.local`, which are all 127.0.0.1. Those below
+/// `other.svc.cluster.local` are 127.2.0.1, and `127-1-2-3.address.test` is 127.1.2.3.
 pub async fn name_server() -> SocketAddr {
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
@@ -19,12 +21,15 @@ pub async fn name_server() -> SocketAddr {
         while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
             let query = Message::from_vec(&buffer[..length]).unwrap().queries.remove(0);
             let mut response = Message::response(u16::from_be_bytes([buffer[0], buffer[1]]), OpCode::Query);
-            if query.name().to_string().ends_with(".x.svc.cluster.local.") {
-                response.add_answer(Record::from_rdata(
-                    query.name().clone(),
-                    30,
-                    RData::A(std::net::Ipv4Addr::LOCALHOST.into()),
-                ));
+            let name = query.name().to_string();
+            let ip = match name.strip_suffix(".address.test.") {
+                Some(dashed) => dashed.replace('-', ".").parse().ok(),
+                None if name.ends_with(".x.svc.cluster.local.") => Some(Ipv4Addr::LOCALHOST),
+                None if name.ends_with(".other.svc.cluster.local.") => Some(Ipv4Addr::new(127, 2, 0, 1)),
+                None => None,
+            };
+            if let Some(ip) = ip {
+                response.add_answer(Record::from_rdata(query.name().clone(), 30, RData::A(ip.into())));
             }
             socket
                 .send_to(&response.add_query(query).to_vec().unwrap(), client)

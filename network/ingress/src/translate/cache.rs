@@ -6,6 +6,7 @@
 use super::backend_policy::Validation;
 use super::regexes::Regexes;
 use super::{Object, Problem, Translator};
+use crate::routing::rule::Backend;
 use crate::secrets::Contents;
 use k8s_openapi::api::core::v1::Service;
 use std::any::Any;
@@ -40,6 +41,7 @@ pub(super) enum Step {
     Regex(String, bool),
     Spent(usize, bool),
     Routed(String, String),
+    Connection(Backend),
     Warning(Problem),
 }
 
@@ -91,7 +93,7 @@ impl Translator<'_> {
             Step::Policy(service, port, then) => is_same(self.policies.validation(service, port), then),
             Step::Regex(pattern, was_valid) => self.compiled(object, pattern).is_ok() == *was_valid,
             Step::Spent(bytes, fitted) => self.spend(object, *bytes).is_ok() == *fitted,
-            Step::Routed(..) | Step::Warning(_) => true,
+            Step::Routed(..) | Step::Connection(_) | Step::Warning(_) => true,
         }
     }
 
@@ -103,6 +105,7 @@ impl Translator<'_> {
                 let ports = self.plan.services.entry(service.clone()).or_default();
                 ports.entry(port.clone()).or_insert_with(|| object.clone());
             }
+            Step::Connection(backend) => self.plan.connections.push((object.clone(), backend.clone())),
             Step::Warning(problem) => self.report(object, problem),
             _ => {}
         }

@@ -4,12 +4,15 @@ use super::conditions::Condition;
 use super::listener::{Claims, Listener};
 use super::{Object, PROXY_NAME_LABEL, Problem, Translator};
 use crate::json::{Fields, Parts};
+use crate::routing::Certificate;
 use crate::routing::hosts::Wildcard;
+use crate::routing::owners::Supplier;
 use crate::{COMPONENT, CONTROLLER};
 use keelson_client::informer::key_of;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// The limit of `status.addresses`.
 const ADDRESSES_MAX: usize = 16;
@@ -166,9 +169,14 @@ impl Translator<'_> {
                 let site = self.plan.table.sites.entry((*address, listener.port)).or_default();
                 site.tls = listener.tls;
                 if listener.terminates {
-                    site.certificates
-                        .entry(listener.hostname, Wildcard::ManyLabels)
-                        .clone_from(&listener.certificates);
+                    let of_routes = listener.attached.values().map(|route| route.namespace());
+                    let namespaces = of_routes.chain([object.namespace()]).map(String::from);
+                    let supplier = Supplier::Listener(Arc::new(namespaces.collect()));
+                    let certificates = listener.certificates.iter().map(|key| Certificate {
+                        secret: Some(key.clone()),
+                        supplier: supplier.clone(),
+                    });
+                    *site.certificates.entry(listener.hostname, Wildcard::ManyLabels) = certificates.collect();
                 }
                 let routes = if listener.is_stream {
                     let stream = site.streams.entry(listener.hostname, Wildcard::ManyLabels);
@@ -179,6 +187,9 @@ impl Translator<'_> {
                 };
                 for (host, route) in &listener.routes {
                     routes.add(host, Wildcard::ManyLabels, route.clone());
+                }
+                if address.is_none() && matches!(listener.port, 80 | 443) {
+                    self.note_gateway_hosts(object, listener);
                 }
             }
         }

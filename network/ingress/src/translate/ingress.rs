@@ -1,12 +1,14 @@
 //! One Ingress: whether it is ours, and its rules as routes.
 
 use super::annotations::Settings;
+use super::cache::Step;
 use super::config::Defaults;
 use super::references::Port;
 use super::{Object, Problem, Translator};
 use crate::json::{Fields, Parts};
 use crate::limits::PATH_SHOWN_BYTES_MAX;
-use crate::routing::rule::{Location, Origin, Rule};
+use crate::routing::rule::{Location, MirrorTarget, Origin, Rule};
+use crate::routing::template::{Piece, Template};
 use crate::routing::{Match, PathMatch, Route, path};
 use crate::{CLASS, CONTROLLER};
 use http::StatusCode;
@@ -58,10 +60,30 @@ impl Translator<'_> {
                 routes.push(route(PathMatch::Fallback, rule));
             }
         }
+        self.note_urls(ingress, &settings, &routes);
         Translated {
             settings,
             routes,
             certificates,
+        }
+    }
+
+    /// Adds the servers that annotations name to the plan's connections.
+    fn note_urls(&mut self, ingress: &Object, settings: &Settings, routes: &[Arc<Route>]) {
+        let filters = &settings.filters;
+        let mirrors = filters.mirrors.iter().filter_map(|mirror| match &mirror.target {
+            MirrorTarget::Url(server, _) => Some(server),
+            MirrorTarget::Backend(_) => None,
+        });
+        for server in mirrors.chain(filters.access.external_auth.iter().map(|auth| &auth.url)) {
+            let hosts: BTreeSet<String> = routes
+                .iter()
+                .filter_map(|route| host_for_rule(&server.url.host, &route.rule.origin))
+                .collect();
+            for host in hosts {
+                let backend = server.backend(host, server.url.tls.unwrap_or_default());
+                self.note(ingress, Step::Connection(backend));
+            }
         }
     }
 
@@ -124,6 +146,26 @@ impl Translator<'_> {
         }
         rule
     }
+}
+
+/// Fills in the host of a URL for one rule. Returns `None` if it depends on the request, or is too long for a DNS name.
+fn host_for_rule(template: &Template, origin: &Origin) -> Option<String> {
+    const NAME_BYTES_MAX: usize = 254;
+    let mut host = String::new();
+    for piece in &template.0 {
+        let text = match piece {
+            Piece::Text(text) => text,
+            Piece::Host if !origin.host.starts_with('*') => &origin.host,
+            Piece::Namespace => &origin.namespace,
+            Piece::Service => &origin.service,
+            _ => return None,
+        };
+        if host.len() + text.len() > NAME_BYTES_MAX {
+            return None;
+        }
+        host.push_str(text);
+    }
+    Some(host)
 }
 
 /// What all paths begin with that an expression matches. Kong marks one by `/~`.

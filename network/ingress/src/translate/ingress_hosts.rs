@@ -1,14 +1,17 @@
 //! Puts the translated Ingresses together: canaries, and what one of them says about a whole host.
 
 use super::config::Defaults;
+use super::host_owners::{Ownership, www_twin};
 use super::ingress::{Translated, hosts, is_acme_solver, is_ours, origin, route};
 use super::{Object, Problem, Translator};
 use crate::json::{Fields, Parts};
 use crate::routing::access::{ClientAuthMode, HostGuard};
 use crate::routing::hosts::Wildcard;
+use crate::routing::owners::Supplier;
 use crate::routing::rule::{Backend, Canary, Location, Rule};
 use crate::routing::template::{Piece, Template};
-use crate::routing::{PathMatch, Route, Routes, Site};
+use crate::routing::{Certificate, PathMatch, Route, Routes, Site};
+use crate::secrets::Authorities;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -18,7 +21,8 @@ const ADDRESSES_MAX: usize = 32;
 /// The cost of a further name for a host, in bytes.
 const NAME_BYTES: usize = 1024;
 
-type Ingress<'a> = (&'a Object, Arc<Translated>);
+/// An Ingress and its translation.
+pub type Ingress<'a> = (&'a Object, Arc<Translated>);
 /// The namespace, host and path of a route, and whether it is a default backend.
 type Place<'a> = (&'a str, &'a str, &'a str, bool);
 
@@ -30,6 +34,23 @@ fn place(route: &Route) -> Place<'_> {
         &origin.path,
         matches!(route.when.path, PathMatch::Fallback),
     )
+}
+
+/// Returns the field or annotation that has made a route, if the route comes from no path of a rule.
+fn host_wide_feature(route: &Route) -> Option<&'static str> {
+    match route.when.path {
+        PathMatch::Fallback => Some("spec.defaultBackend"),
+        PathMatch::Exact(_) if route.rule.origin.path.is_empty() => Some("app-root"),
+        _ => None,
+    }
+}
+
+/// Returns the CAs for which a guard makes the handshake request a client certificate.
+fn requested_authorities(guard: Option<&HostGuard>) -> Option<&Arc<Authorities>> {
+    match guard? {
+        HostGuard::Certificate(auth) if auth.mode != ClientAuthMode::Off => Some(&auth.authorities),
+        _ => None,
+    }
 }
 
 /// What the Ingresses of one namespace say about one host. The oldest that says something decides.
@@ -92,7 +113,8 @@ impl Translator<'_> {
             .push((ingress, translated));
         }
         let (canaries, mut routes) = (self.canaries(&mains, &canaries), Routes::default());
-        let servers = self.servers(&mains, &mut routes);
+        let ownership = self.ownership(&mains);
+        let servers = self.servers(&mains, &ownership, &mut routes);
         mains
             .iter()
             .for_each(|ingress| self.add_certificates(ingress, &servers));
@@ -100,13 +122,18 @@ impl Translator<'_> {
         let (with_rules, without): (Vec<_>, Vec<_>) =
             mains.iter().partition(|(ingress, _)| hosts(ingress).next().is_some());
         for ingress in without.into_iter().chain(with_rules) {
-            self.add_routes(ingress, &servers, &canaries, &mut routes);
+            self.add_routes(ingress, &servers, &ownership, &canaries, &mut routes);
         }
         routes.sort();
+        self.report_wide_effects(&ownership, &mains, &routes);
+        self.report_gateways(&ownership, &routes);
         let routes = Arc::new(routes);
         for (port, tls) in [(80, false), (443, true)] {
             let site = self.plan.table.sites.entry((None, port)).or_default();
             (site.tls, site.ingresses) = (tls, routes.clone());
+            if input.options.isolates_namespaces {
+                site.owners = ownership.owners.clone();
+            }
             self.plan
                 .ports
                 .entry(port)
@@ -144,7 +171,7 @@ impl Translator<'_> {
         canaries
     }
 
-    fn servers<'a>(&mut self, mains: &'a [Ingress], routes: &mut Routes) -> Servers<'a> {
+    fn servers<'a>(&mut self, mains: &'a [Ingress], ownership: &Ownership, routes: &mut Routes) -> Servers<'a> {
         let mut servers = Servers::default();
         for (ingress, _) in mains {
             for host in hosts(ingress) {
@@ -166,20 +193,26 @@ impl Translator<'_> {
                 let server = servers.all.entry((ingress.namespace(), host)).or_default();
                 server.guard = server.guard.take().or(settings.host_guard.clone());
                 let status = self.plan.table.config.redirect_status;
-                let mut claim = |name: &str| {
+                // The feature needs `name`, and the `hosts` must not be another namespace's.
+                let mut claim = |feature: &str, name: &str, hosts: &[&str]| {
                     !taken.contains(name)
+                        && !servers.further_names.contains(name)
+                        && hosts
+                            .iter()
+                            .all(|host| self.may_act_on(ownership, ingress, feature, host))
                         && self.spend(ingress, NAME_BYTES).is_ok()
                         && servers.further_names.insert(name.into())
                 };
                 if index == 0 && server.aliases.is_empty() {
+                    let aliases = settings.aliases.iter().map(String::as_str);
                     server
                         .aliases
-                        .extend(settings.aliases.iter().map(String::as_str).filter(|alias| claim(alias)));
+                        .extend(aliases.filter(|alias| claim("server-alias", alias, &[alias])));
                 }
-                let twin = host
-                    .strip_prefix("www.")
-                    .map_or_else(|| format!("www.{host}"), Into::into);
-                if settings.redirects_www && !host.is_empty() && !host.starts_with('*') && claim(&twin) {
+                if settings.redirects_www
+                    && let Some(twin) = www_twin(host)
+                    && claim("from-to-www-redirect", &twin, &[host, &twin])
+                {
                     let url = Template(vec![Piece::Scheme, Piece::Text(format!("://{host}")), Piece::Target]);
                     let rule = Rule {
                         origin: Arc::new(origin(ingress, &twin)),
@@ -196,6 +229,7 @@ impl Translator<'_> {
 
     fn add_certificates(&mut self, (ingress, translated): &Ingress, servers: &Servers) {
         let all_hosts: BTreeSet<_> = hosts(ingress).chain([""]).collect();
+        let namespace: Arc<str> = ingress.namespace().into();
         let (mut for_all_hosts, mut added) = (HashSet::new(), HashSet::new());
         for (tls, key) in ingress.spec().list("tls").iter().zip(&translated.certificates) {
             let mut names = tls.texts("hosts");
@@ -213,7 +247,10 @@ impl Translator<'_> {
                     self.secure_site()
                         .certificates
                         .entry(name, Wildcard::OneLabel)
-                        .extend(key.clone());
+                        .push(Certificate {
+                            secret: key.clone(),
+                            supplier: Supplier::Ingress(namespace.clone()),
+                        });
                 }
             }
         }
@@ -223,12 +260,18 @@ impl Translator<'_> {
         &mut self,
         (ingress, translated): &'a Ingress,
         servers: &Servers<'a>,
+        ownership: &Ownership,
         canaries: &HashMap<Place<'a>, (Arc<Canary>, Backend)>,
         routes: &mut Routes,
     ) {
         let (settings, is_solver) = (&translated.settings, is_acme_solver(ingress));
         for own in &translated.routes {
             let key @ (namespace, host, path, _) = place(own);
+            if let Some(feature) = host_wide_feature(own)
+                && !self.may_act_on(ownership, ingress, feature, host)
+            {
+                continue;
+            }
             let host_guard = settings
                 .host_guard
                 .clone()
@@ -256,19 +299,29 @@ impl Translator<'_> {
             let aliases = servers.all.get(&(namespace, host)).map(|server| &server.aliases);
             for name in aliases.into_iter().flatten().chain([&host]) {
                 routes.add(name, Wildcard::OneLabel, route.clone());
+                // The request for a certificate is part of the handshake, so all clients of the host see it.
+                let authorities = requested_authorities(route.rule.host_guard.as_deref()).filter(|_| {
+                    let owner = ownership.owners.find(name);
+                    let of_owner = owner.and_then(|owner| servers.all.get(&(owner.namespace, host))?.guard.as_deref());
+                    requested_authorities(of_owner).is_some()
+                        || self.may_act_on(ownership, ingress, "auth-tls-secret", name)
+                });
                 let site = self.secure_site();
                 if passes_tls && !route.rule.backends.is_empty() {
-                    site.certificates.entry(name, Wildcard::OneLabel);
+                    site.certificates.entry(name, Wildcard::OneLabel).push(Certificate {
+                        secret: None,
+                        supplier: Supplier::Ingress(namespace.into()),
+                    });
                     let listener = site.streams.entry(name, Wildcard::OneLabel);
                     if !listener.terminates {
                         listener.routes.add(name, Wildcard::OneLabel, route.clone());
                     }
                 }
-                match route.rule.host_guard.as_deref() {
-                    Some(HostGuard::Certificate(auth)) if auth.mode != ClientAuthMode::Off => {
+                match authorities {
+                    Some(authorities) => {
                         let all = site.client_authorities.entry(name, Wildcard::OneLabel);
-                        if !all.iter().any(|known| Arc::ptr_eq(known, &auth.authorities)) {
-                            all.push(auth.authorities.clone());
+                        if !all.iter().any(|known| Arc::ptr_eq(known, authorities)) {
+                            all.push(authorities.clone());
                         }
                     }
                     // An empty list keeps a wildcard from asking this host's clients for a certificate.

@@ -8,7 +8,7 @@ use crate::serve::observe::METRICS_PORT;
 use keelson_client::informer::key_of;
 use keelson_machinery::labels::Selector;
 use serde_json::{Value, json};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// A listener and what is attached to it.
@@ -22,8 +22,8 @@ pub struct Listener<'a> {
     /// Whether it needs a certificate.
     pub terminates: bool,
     pub certificates: Vec<String>,
-    /// The kinds and keys of the attached routes.
-    pub attached: BTreeSet<String>,
+    /// The attached routes, by their kind and key.
+    pub attached: BTreeMap<String, &'a Object>,
     pub routes: Vec<(&'a str, Arc<Route>)>,
     namespaces: &'a Value,
     /// That of `namespaces`, if it has a valid one.
@@ -147,7 +147,7 @@ impl Translator<'_> {
             is_stream: protocol == "TLS",
             terminates,
             certificates,
-            attached: BTreeSet::new(),
+            attached: BTreeMap::new(),
             routes: Vec::new(),
             namespaces,
             selector: selector.and_then(|selector| Selector::from_structured(&selector).ok()),

@@ -6,6 +6,7 @@ mod cache;
 mod conditions;
 mod config;
 mod gateway;
+mod host_owners;
 mod ingress;
 mod ingress_hosts;
 mod listener;
@@ -17,11 +18,13 @@ mod values;
 
 use crate::json::Parts;
 use crate::limits::{Budget, LIMIT_EXCEEDED, WARNINGS_PER_OBJECT_MAX};
+use crate::routing::rule::{Backend, Principal};
 use crate::routing::{Routes, Table};
 use crate::secrets::Secrets;
 use crate::serve::observe::METRICS_PORT;
 use crate::{CONFIG_MAP, Options};
 pub use cache::Cache;
+pub use host_owners::FOREIGN_HOST;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::DynamicObject;
 use serde_json::Value;
@@ -93,6 +96,8 @@ pub struct Plan {
     /// The LoadBalancer Services of Gateways.
     pub load_balancers: Vec<Value>,
     pub warnings: Vec<(Object, Problem)>,
+    /// The servers that each object names, as far as they are known without a request.
+    pub connections: Vec<(Object, Backend)>,
     pub cache: Cache,
     /// How many Ingresses, routes and policies were not taken from the last plan.
     pub translated: usize,
@@ -115,6 +120,8 @@ pub fn translate(input: &Input) -> Plan {
         services: HashMap::new(),
         policies: Default::default(),
         journal: None,
+        gateway_hosts: Vec::new(),
+        principals: HashMap::new(),
         refuses_external_names: false,
         may_reuse: shared
             .iter()
@@ -152,6 +159,10 @@ struct Translator<'a> {
     /// By the key of their Service. Each is indexed once, however many routes name it.
     ports: HashMap<String, HashMap<references::Port, usize>>,
     policies: backend_policy::Policies,
+    /// The host names of listeners and routes that share the addresses and ports of Ingresses.
+    gateway_hosts: Vec<host_owners::GatewayHost>,
+    /// By the address of the object, so that its backends share one copy of its labels.
+    principals: HashMap<usize, Principal>,
     refuses_external_names: bool,
     /// Whether the objects that all translations read are those of the last plan.
     may_reuse: bool,

@@ -5,11 +5,13 @@ use super::cache::Step;
 use super::{GATEWAY_GROUP, Object, Problem, Translator, values};
 use crate::json::{Fields, Parts};
 use crate::limits::SECRET_BYTES;
-use crate::routing::rule::{Backend, External, Protocol};
+use crate::routing::rule::{Backend, External, Principal, Protocol};
 use crate::secrets::Contents;
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use keelson_client::informer::split_key;
 use keelson_machinery::names::{dns_label, dns_subdomain};
+use keelson_network_policy::Source;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -64,6 +66,17 @@ impl Translator<'_> {
             .clone()
     }
 
+    /// Returns the pod that stands for `object`: one of its namespace, with its labels.
+    pub(super) fn principal(&mut self, object: &Object) -> Principal {
+        let principal = self.principals.entry(Arc::as_ptr(object).addr()).or_insert_with(|| {
+            Principal::Pod(Arc::new(Source {
+                namespace: object.namespace().to_owned(),
+                labels: object.metadata.labels.clone().unwrap_or_default(),
+            }))
+        });
+        principal.clone()
+    }
+
     /// A TCP port of the Service `key`.
     pub(super) fn backend(&mut self, object: &Object, key: String, wanted: Port) -> Result<Backend, Problem> {
         let problem = |what: &str| Problem("BackendNotFound", format!("Service {key} {what}"));
@@ -93,18 +106,29 @@ impl Translator<'_> {
             .get(&wanted)
             .map(|at| &ports[*at]);
         let protocol = port.and_then(|port| port.app_protocol.as_deref());
+        let principal = match split_key(&key).0 {
+            namespace if namespace == object.namespace() => self.principal(object),
+            // That namespace has granted the reference, and has chosen the endpoints.
+            namespace => Principal::Pod(Arc::new(Source {
+                namespace: namespace.to_owned(),
+                labels: Default::default(),
+            })),
+        };
         let mut backend = Backend {
+            principal,
             service: key.clone(),
             port: port.and_then(|port| port.name.clone()).unwrap_or_default(),
             protocol: Protocol {
                 tls: matches!(protocol, Some("https" | "kubernetes.io/wss")),
                 http2: matches!(protocol, Some("grpc" | "kubernetes.io/h2c")),
             },
-            ..Backend::default()
+            tls: None,
+            external: None,
         };
         if spec.type_.as_deref() != Some("ExternalName") {
             port.ok_or_else(no_port)?;
             self.note(object, Step::Routed(key, backend.port.clone()));
+            self.note(object, Step::Connection(backend.clone()));
             return Ok(backend);
         }
         // Gateway API advises against them, because they lead into other namespaces without a ReferenceGrant.
@@ -124,6 +148,7 @@ impl Translator<'_> {
             host,
             port: number.try_into().map_err(|_| no_port())?,
         }));
+        self.note(object, Step::Connection(backend.clone()));
         Ok(backend)
     }
 

@@ -88,12 +88,12 @@ impl Translator<'_> {
             ));
         }
         let key = format!("{} {}", route.kind, key_of(&**route));
-        listeners.retain(|listener| !listener.attached.contains(&key));
+        listeners.retain(|listener| !listener.attached.contains_key(&key));
         let hosts: usize = listeners.iter().map(|listener| hosts_on(listener).len()).sum();
         // A host name that is new to a listener also gets a list of its own, which takes as much as a few matches.
         self.spend(route, hosts.saturating_mul((routes.len() + 4) * ATTACHMENT_BYTES))?;
         for listener in listeners {
-            listener.attached.insert(key.clone());
+            listener.attached.insert(key.clone(), route);
             for host in hosts_on(listener) {
                 listener.routes.extend(routes.iter().map(|route| (host, route.clone())));
             }

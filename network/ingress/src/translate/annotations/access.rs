@@ -3,6 +3,7 @@
 use super::Reader;
 use crate::json::Parts;
 use crate::routing::access::{Access, AuthCache, BasicAuth, ClientAuth, ClientAuthMode, ExternalAuth, Limits, Rate};
+use crate::routing::rule::{Principal, ServerUrl};
 use crate::routing::template::{Piece, Template, Url};
 use crate::secrets::UsersFormat;
 use crate::translate::ingress::hosts;
@@ -108,9 +109,9 @@ impl Reader<'_, '_, '_> {
     }
 
     /// A URL that the proxy requests.
-    pub(super) fn server_url(&mut self, name: &'static str) -> Option<Url> {
+    pub(super) fn server_url(&mut self, name: &'static str) -> Option<ServerUrl> {
         let takes_any_host = hosts(self.ingress).min().is_none_or(str::is_empty);
-        self.take(name, |text| {
+        let url = self.take(name, |text| {
             let url = Url::parse(text)?;
             if takes_any_host && url.host.0.contains(&Piece::Host) {
                 return Err("$host needs a host in every rule, or clients would choose the server".into());
@@ -119,7 +120,15 @@ impl Reader<'_, '_, '_> {
                 values::routable(host)?;
             }
             Ok(url)
-        })
+        })?;
+        // With a variable in the host, the Ingress chooses the server, even if the settings supply the URL.
+        let is_fixed = matches!(url.host.0[..], [Piece::Text(_)]);
+        let principal = if name == "auth-url" && self.uses_global_auth && is_fixed {
+            Principal::Administrator
+        } else {
+            self.translator.principal(self.ingress)
+        };
+        Some(ServerUrl { url, principal })
     }
 
     fn limits(&mut self) -> Option<Limits> {

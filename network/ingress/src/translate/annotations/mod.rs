@@ -56,6 +56,8 @@ struct Reader<'a, 't, 'i> {
     defaults: &'a Defaults,
     unread: BTreeMap<&'a str, &'a str>,
     invalid: Vec<(&'a str, String)>,
+    /// Whether `auth-url` comes from the settings for all routes.
+    uses_global_auth: bool,
 }
 
 impl Translator<'_> {
@@ -71,6 +73,7 @@ impl Translator<'_> {
             defaults,
             unread,
             invalid: Vec::new(),
+            uses_global_auth: false,
         }
         .settings()
     }
@@ -87,6 +90,7 @@ impl<'a> Reader<'a, '_, '_> {
             && !is_acme_solver(self.ingress)
         {
             self.unread.extend(pairs(&self.defaults.global_auth));
+            self.uses_global_auth = true;
         }
         let mut settings = Settings {
             rewrite_target: self.unread.get("rewrite-target").map(|target| target.to_string()),
@@ -270,6 +274,8 @@ impl<'a> Reader<'a, '_, '_> {
         name: &'static str,
         read: impl FnOnce(&mut Self, &'a str) -> Result<T, String>,
     ) -> Option<T> {
+        // The tests walk the table, and must not miss an annotation.
+        debug_assert!(table::find(name).is_some(), "the table of annotations lacks {name}");
         let text = self.unread.remove(name)?;
         read(self, text).map_err(|why| self.invalid.push((name, why))).ok()
     }
