@@ -14,6 +14,27 @@ pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// The labels of the pod templates of each namespace that was needed.
 type Templates = HashMap<String, Vec<Value>>;
 
+/// Returns what the ingress controller has noted on an Ingress about the setting `ingress-isolation`.
+fn isolation(ingress: &Value) -> Option<Problem> {
+    let subject = Subject::from_object(ingress);
+    let annotations = &ingress["metadata"]["annotations"];
+    if let Some(refusal) = annotations.get("keelson.io/isolation-refusal") {
+        let what = format!("cannot reach a server: {}", quote(refusal));
+        let next = format!(
+            "Allow the connection in the NetworkPolicies, or name another server: {}",
+            subject.kubectl("edit")
+        );
+        return Some(subject.warning("IngressConnectionRefused", what, next));
+    }
+    let warning = annotations.get("keelson.io/isolation-warning")?;
+    let what = format!("reaches beyond its namespace: {}", quote(warning));
+    let next = format!(
+        "Correct what {} lists, and then run `keelson up --ingress-isolation` on a control-plane node",
+        subject.kubectl("describe")
+    );
+    Some(subject.warning("IngressNotIsolated", what, next))
+}
+
 impl Survey<'_> {
     pub(super) async fn network(&mut self) -> Result<()> {
         let (slices, mut templates, mut found) = (
@@ -50,6 +71,7 @@ impl Survey<'_> {
         }
         for ingress in self.suspects("ingresses").await? {
             found.extend(self.ingress(&ingress).await?);
+            found.extend(isolation(&ingress));
             for tls in items(&ingress["spec"]["tls"]) {
                 found.extend(
                     self.certificate(&Subject::from_object(&ingress), text(&tls["secretName"]))
@@ -243,5 +265,23 @@ impl Survey<'_> {
                 .warning("CertificateExpiring", what, "Renew the certificate")
                 .critical_if(end.duration_since(self.now).as_hours() < 24)
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn an_ingress_that_isolation_would_stop_names_the_setting() {
+        let mut ingress = json!({"kind": "Ingress", "metadata": {"namespace": "team", "name": "web"}});
+        assert!(super::isolation(&ingress).is_none());
+        ingress["metadata"]["annotations"] = json!({"keelson.io/isolation-warning": "it mirrors to a closed pod"});
+        let problem = super::isolation(&ingress).unwrap();
+        assert_eq!(
+            problem.message,
+            "Ingress team/web reaches beyond its namespace: it mirrors to a closed pod."
+        );
+        assert!(problem.next_step.contains("`keelson up --ingress-isolation`"));
     }
 }
