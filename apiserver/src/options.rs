@@ -49,6 +49,8 @@ pub struct Console {
     /// Which of several providers its users sign in at.
     pub oidc_issuer: Option<String>,
     pub oidc_client_secret_file: Option<PathBuf>,
+    /// The scopes to request beside `openid`. Without them, the console requests the usual ones that the provider lists.
+    pub oidc_scopes: Option<Vec<String>>,
 }
 
 impl Console {

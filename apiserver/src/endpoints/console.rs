@@ -67,7 +67,10 @@ impl Console {
             sign_in.map_err(|why| ApiError::new(503, "ServiceUnavailable", why))?,
             grant,
         ) {
-            (sign_in, None) => Ok(sign_in.map(|sign_in| sign_in.describe()).into()),
+            (sign_in, None) => {
+                let scopes = self.options.oidc_scopes.as_deref();
+                Ok(sign_in.map(|sign_in| sign_in.describe(scopes)).into())
+            }
             (None, Some(_)) => Err(ApiError::bad_request("this server has no OpenID provider")),
             (Some(sign_in), Some(grant)) => {
                 let secret = self.options.client_secret().map_err(|error| {

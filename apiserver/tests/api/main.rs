@@ -54,6 +54,7 @@ mod rules;
 mod scope;
 mod scripts;
 mod shortcuts;
+mod sign_in;
 mod steps;
 mod storage;
 mod storm;

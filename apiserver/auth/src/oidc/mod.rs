@@ -4,10 +4,12 @@ mod config;
 mod flags;
 mod provider;
 mod sign_in;
+mod token_endpoint;
 
 pub use config::Anonymous;
 pub use flags::Flags;
-pub use sign_in::{Grant, SignIn};
+pub use sign_in::SignIn;
+pub use token_endpoint::Grant;
 
 use super::Options;
 use arc_swap::ArcSwap;

@@ -1,6 +1,7 @@
 //! An OpenID provider: discovers its keys, follows their rotation, and verifies its tokens.
 use super::claims::string_or_list;
 use super::config::Issuer;
+use super::token_endpoint::SecretMethod;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use keelson_client::config::{Auth, Config, Connection, Source};
@@ -26,6 +27,8 @@ pub(super) struct Provider {
     pub issuer: Issuer,
     /// Its last discovery document, or `null`.
     pub discovery: ArcSwap<Value>,
+    /// The method to try first for the console's client secret, once the provider has refused the other.
+    pub secret_method: parking_lot::Mutex<Option<SecretMethod>>,
     keys: ArcSwap<Vec<jwk::Key>>,
     last_fetch: tokio::sync::Mutex<Option<Fetch>>,
 }
@@ -44,6 +47,7 @@ impl Provider {
         let provider = Provider {
             issuer,
             discovery: ArcSwap::default(),
+            secret_method: Default::default(),
             keys: ArcSwap::default(),
             last_fetch: Default::default(),
         };

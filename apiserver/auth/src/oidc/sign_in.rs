@@ -2,30 +2,14 @@
 
 use super::Issuers;
 use super::provider::Provider;
-use base64::prelude::{BASE64_STANDARD, Engine};
-use keelson_client::config::Auth;
+use super::token_endpoint::{Grant, TokenEndpoint, TokenError};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, text};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Those of them are requested that the provider offers.
-const SCOPES: [&str; 5] = ["openid", "email", "profile", "groups", "offline_access"];
-
-/// What a browser trades for an ID token. The server adds its client secret, so it passes nothing else on.
-#[derive(Deserialize, Serialize)]
-#[serde(tag = "grant_type", rename_all = "snake_case")]
-pub enum Grant {
-    AuthorizationCode {
-        code: String,
-        code_verifier: String,
-        redirect_uri: String,
-    },
-    RefreshToken {
-        refresh_token: String,
-    },
-}
+/// Unless the operator names the scopes, the console requests those of these that the provider lists.
+const DEFAULT_SCOPES: [&str; 4] = ["email", "profile", "groups", "offline_access"];
 
 /// A provider at which people can sign in. Its first audience is the client.
 pub struct SignIn {
@@ -67,64 +51,55 @@ impl SignIn {
         self.provider.issuer.audiences.first().map_or("", String::as_str)
     }
 
-    fn offers(&self, list: &str, value: &str) -> bool {
-        items(&self.discovery[list]).iter().any(|offered| offered == value)
-    }
-
-    /// What a browser needs to begin.
-    pub fn describe(&self) -> Value {
-        let scopes = Vec::from_iter(
-            SCOPES
+    /// Returns what a browser needs to begin. `configured_scopes` replaces the default scopes.
+    pub fn describe(&self, configured_scopes: Option<&[String]>) -> Value {
+        let listed_scopes = items(&self.discovery["scopes_supported"]);
+        let wanted_scopes: Vec<&str> = match configured_scopes {
+            // A provider need not list every scope that it grants.
+            Some(scopes) => scopes.iter().map(String::as_str).collect(),
+            None => DEFAULT_SCOPES
                 .into_iter()
-                .filter(|scope| *scope == "openid" || self.offers("scopes_supported", scope)),
-        );
-        json!({"endpoint": self.discovery["authorization_endpoint"], "clientId": self.client_id(), "scope": scopes.join(" ")})
+                .filter(|scope| listed_scopes.iter().any(|listed| listed == scope))
+                .collect(),
+        };
+        // Without `openid` there is no ID token.
+        let mut scopes = vec!["openid"];
+        for scope in wanted_scopes {
+            if !scopes.contains(&scope) {
+                scopes.push(scope);
+            }
+        }
+        json!({
+            "endpoint": self.discovery["authorization_endpoint"],
+            "clientId": self.client_id(),
+            "scope": scopes.join(" "),
+        })
     }
 
     /// Returns `token` and perhaps `refreshToken`. The token is verified when it is used, as any other is.
     pub async fn redeem(&self, grant: &Grant, secret: Option<&str>) -> Result<Value, ApiError> {
-        let (mut form, mut headers) = (
-            json!(grant),
-            vec![("content-type", "application/x-www-form-urlencoded".to_owned())],
-        );
-        form["client_id"] = self.client_id().into();
-        match secret {
-            Some(secret) if self.offers("token_endpoint_auth_methods_supported", "client_secret_post") => {
-                form["client_secret"] = secret.into()
+        let endpoint = TokenEndpoint {
+            provider: &self.provider,
+            discovery: &self.discovery,
+            client_id: self.client_id(),
+        };
+        let message = match endpoint.request_tokens(grant, secret).await {
+            Ok(tokens) if tokens["id_token"].is_string() => {
+                return Ok(json!({"token": tokens["id_token"], "refreshToken": tokens["refresh_token"]}));
             }
-            // Both parts are encoded as in a form (RFC 6749, 2.3.1).
-            Some(secret) => {
-                let pair = serde_urlencoded::to_string([(self.client_id(), secret)]).map_err(ApiError::internal)?;
-                headers.push((
-                    "authorization",
-                    format!("Basic {}", BASE64_STANDARD.encode(pair.replace('=', ":"))),
-                ));
+            Ok(_) => "The OpenID provider gave no ID token.".to_owned(),
+            // The browser keeps its refresh token after this status, but not after a 401.
+            Err(TokenError::Unavailable(error)) => {
+                return Err(ApiError::new(503, "ServiceUnavailable", unreachable(error)));
             }
-            None => {}
-        }
-        let failed = |error: String| ApiError::new(503, "ServiceUnavailable", unreachable(error));
-        let client = self
-            .provider
-            .client(text(&self.discovery["token_endpoint"]), Auth::None)
-            .map_err(failed)?
-            .with_headers(headers);
-        let form = serde_urlencoded::to_string(form).map_err(ApiError::internal)?;
-        let response = client
-            .send(http::Method::POST, form.into())
-            .await
-            .map_err(|error| failed(error.to_string()))?;
-        let reply: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-        match reply["id_token"].as_str() {
-            Some(token) => Ok(json!({"token": token, "refreshToken": reply["refresh_token"]})),
-            None if response.status().is_server_error() => Err(failed(response.status().to_string())),
-            None => {
-                let why = format!(
-                    "The OpenID provider gave no ID token: {:.100} {:.300}",
-                    text(&reply["error"]),
-                    text(&reply["error_description"])
-                );
-                Err(ApiError::new(401, "Unauthorized", why))
+            Err(TokenError::InvalidGrant(reason) | TokenError::Refused(reason)) => {
+                format!("The OpenID provider gave no ID token: {reason}")
             }
-        }
+            Err(TokenError::GrantSpent(reason)) => format!(
+                "Sign in again: the server will then send its client secret in another way. \
+                 The OpenID provider refused the first: {reason}"
+            ),
+        };
+        Err(ApiError::new(401, "Unauthorized", message))
     }
 }
