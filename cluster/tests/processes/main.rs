@@ -10,6 +10,7 @@ mod free;
 mod kubelet;
 mod plane;
 mod scale;
+mod sign_in;
 mod tls;
 mod yaml;
 
