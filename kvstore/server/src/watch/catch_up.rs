@@ -56,6 +56,21 @@ impl Reading {
     }
 }
 
+/// Gives each response after which older events are still to come the revision of its own last event.
+///
+/// Some clients, such as etcd3 for Node.js, resume a broken watch after the revision in the last header. etcd sends a
+/// backlog of up to 1,000 revisions in one response. Ours are smaller, so with the store's revision in each of them
+/// such a client would skip the rest of the backlog.
+fn lower_headers_of_partial_responses(responses: &mut [pb::WatchResponse], has_caught_up: bool) {
+    let partial_count = responses.len().saturating_sub(usize::from(has_caught_up));
+    for response in &mut responses[..partial_count] {
+        let last_pair = response.events.last().and_then(|event| event.kv.as_ref());
+        if let (Some(header), Some(last_pair)) = (&mut response.header, last_pair) {
+            header.revision = last_pair.mod_revision;
+        }
+    }
+}
+
 impl<R: Responses> WatchStream<R> {
     fn next_behind(&self) -> Option<Behind> {
         let queue = self.shared.queue.lock();
@@ -100,7 +115,11 @@ impl<R: Responses> WatchStream<R> {
             if is_whole {
                 reading.responder.finish(&header);
             }
-            let responses = std::mem::take(&mut reading.responder.responses);
+            let mut responses = std::mem::take(&mut reading.responder.responses);
+            // Fragments end where etcd's responses do, so they keep etcd's header.
+            if reading.behind.style.piece_bytes.is_none() {
+                lower_headers_of_partial_responses(&mut responses, *from > header.revision);
+            }
             {
                 let watchers = &mut self.shared.queue.lock().watchers;
                 if let Some(watcher) = watchers.get_mut(*id) {

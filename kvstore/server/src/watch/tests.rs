@@ -435,3 +435,29 @@ async fn shutdown_ends_the_streams() {
     let last = tokio::time::timeout(BOUND, watch.responses.recv()).await.unwrap();
     assert_eq!(last.unwrap().unwrap_err().message(), "etcdserver: server stopped");
 }
+
+#[tokio::test]
+async fn no_header_of_a_backlog_is_ahead_of_events_that_are_still_to_come() {
+    // The first backlog is divided for the number of its revisions, and the second for its size.
+    for (count, value_bytes) in [(600, 1), (8, 400 << 10)] {
+        let f = fixture();
+        let mut last_revision = 0;
+        for _ in 0..count {
+            last_revision = put(&f, "k", vec![0; value_bytes]).await;
+        }
+        let store_revision = put(&f, "unwatched", "").await;
+        let mut watch = Watch::open(&f);
+        watch.created(prefix(2)).await;
+
+        let mut response_count = 0;
+        let mut resume_revision = 2;
+        while resume_revision <= last_revision {
+            let response = watch.next().await;
+            assert_eq!(response.events[0].kv.as_ref().unwrap().mod_revision, resume_revision);
+            resume_revision = revision(&response) + 1;
+            response_count += 1;
+        }
+        assert!(response_count > 1, "the first header covers the whole backlog");
+        assert_eq!(resume_revision, store_revision + 1);
+    }
+}
