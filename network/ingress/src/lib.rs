@@ -19,6 +19,7 @@ mod backends;
 mod control;
 mod guard;
 mod htpasswd;
+pub mod isolated;
 mod json;
 mod kinds;
 mod limits;

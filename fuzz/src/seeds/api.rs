@@ -1,8 +1,7 @@
-//! The inputs from which each target starts.
+//! The seeds of the targets with the feature `api`.
 
-use keelson_bolt::{Tree, Writer};
+use super::{Target, lines};
 use keelson_machinery::{codec, resources};
-use std::io::{Read, Seek};
 
 /// An object with lists of every kind of merging.
 pub const DEPLOYMENT: &str = r#"{"apiVersion":"apps/v1","kind":"Deployment",
@@ -12,14 +11,6 @@ pub const DEPLOYMENT: &str = r#"{"apiVersion":"apps/v1","kind":"Deployment",
 "template":{"metadata":{"creationTimestamp":"2026-01-01T00:00:00Z"},"spec":{"volumes":[{"name":"v","emptyDir":{}}],
 "containers":[{"name":"c","args":["a"],"env":[{"name":"A","value":"1"},{"name":"B"}],
 "ports":[{"containerPort":80,"protocol":"TCP"}],"resources":{"limits":{"cpu":"1500m"}}},{"name":"d"}]}}}}"#;
-
-/// A target's name, its function and its seeds.
-pub type Target = (&'static str, fn(&[u8]), Vec<Vec<u8>>);
-
-/// One seed for each line.
-fn lines(text: &str) -> Vec<Vec<u8>> {
-    text.lines().map(Vec::from).collect()
-}
 
 /// Each object after the byte that chooses its kind.
 fn objects(as_protobuf: bool) -> Vec<Vec<u8>> {
@@ -33,7 +24,7 @@ fn objects(as_protobuf: bool) -> Vec<Vec<u8>> {
         }
         seed
     };
-    include_str!("../seeds/objects.txt")
+    include_str!("../../seeds/objects.txt")
         .lines()
         .chain([DEPLOYMENT])
         .map(encode)
@@ -61,58 +52,12 @@ fn queries() -> Vec<Vec<u8>> {
     questions.map(query).into()
 }
 
-/// One gRPC call for each kind of handler, as HEADERS and DATA.
-fn calls() -> Vec<Vec<u8>> {
-    let frame = |kind: u8, flags: u8, payload: &[u8]| {
-        let length = u8::try_from(payload.len()).unwrap();
-        [&[0, 0, length, kind, flags, 0, 0, 0, 1], payload].concat()
-    };
-    let literal = |index: &[u8], text: &str| [index, &[u8::try_from(text.len()).unwrap()], text.as_bytes()].concat();
-    let call = |(path, message): (&str, &[u8])| {
-        let head = [
-            vec![0x83, 0x86],
-            literal(&[4], &format!("/etcdserverpb.{path}")),
-            literal(&[1], "a"),
-            literal(&[15, 16], "application/grpc"),
-            literal(&literal(&[0], "grpc-timeout"), "1S"),
-        ];
-        let body = [&[0, 0, 0, 0, u8::try_from(message.len()).unwrap()], message].concat();
-        [frame(1, 4, &head.concat()), frame(0, 1, &body)].concat()
-    };
-    let all: [(&str, &[u8]); 6] = [
-        ("KV/Put", b"\x0a\x01a\x12\x01b"),
-        ("KV/Range", b"\x0a\x01a\x12\x01z\x18\x05"),
-        ("KV/Txn", b"\x0a\x05\x1a\x01a\x20\x01\x12\x05\x0a\x03\x0a\x01a"),
-        ("Watch/Watch", b"\x0a\x05\x0a\x01a\x18\x01"),
-        ("Lease/LeaseGrant", b"\x08\x05\x10\x01"),
-        ("Lease/LeaseKeepAlive", b"\x08\x01"),
-    ];
-    all.map(call).into()
-}
-
-fn bolt_file() -> Vec<u8> {
-    let mut writer = Writer::create(tempfile::tempfile().unwrap()).unwrap();
-    let buckets = ["key", "lease", "meta"].map(|name| {
-        let mut tree = Tree::new();
-        for main in 1..if name == "key" { 150 } else { 2 } {
-            let key = [&u64::to_be_bytes(main)[..], b"_", &[0; 8]].concat();
-            tree.put(&mut writer, &key, b"\x0a\x01a\x2a\x01b").unwrap();
-        }
-        (name.into(), tree.finish(&mut writer).unwrap())
-    });
-    let (mut file, mut bytes) = (writer.finish(buckets.into()).unwrap(), Vec::new());
-    file.rewind().unwrap();
-    file.read_to_end(&mut bytes).unwrap();
-    bytes
-}
-
-/// Every target.
-pub fn targets() -> Vec<Target> {
-    let patches = || [lines(include_str!("../seeds/patches.txt")), vec![DEPLOYMENT.into()]].concat();
+pub(super) fn targets() -> Vec<Target> {
+    let patches = || [lines(include_str!("../../seeds/patches.txt")), vec![DEPLOYMENT.into()]].concat();
     let yaml = "a: &x [1, 0x1f, !!str 2, {b: ~}]\n? c\n: |+\n  d\ne: *x\nf: {<<: {g: >-\n  h}}\n";
     let corefiles = [
         keelson_dns::default_corefile("cluster.local"),
-        include_str!("../seeds/Corefile").into(),
+        include_str!("../../seeds/Corefile").into(),
     ];
     let frames = b"\x07\x80\x03\0\x02\0\0\0\x04\0\0\0\x01\0\0\0\x01\x01\0\0\x02hi\x80\x03\0\x06\0\0\0\x04\0\0\0\x02";
     vec![
@@ -138,11 +83,11 @@ pub fn targets() -> Vec<Target> {
             crate::times,
             lines("2026-01-01T00:00:00.123456+02:00\n9999-12-31T23:59:59Z\n-1h2.5m3us"),
         ),
-        ("cel", crate::cel, lines(include_str!("../seeds/cel.txt"))),
+        ("cel", crate::cel, lines(include_str!("../../seeds/cel.txt"))),
         (
             "json_path",
             crate::json_path,
-            lines(include_str!("../seeds/json_path.txt")),
+            lines(include_str!("../../seeds/json_path.txt")),
         ),
         (
             "cron",
@@ -152,7 +97,5 @@ pub fn targets() -> Vec<Target> {
         ("corefile", crate::corefile, corefiles.map(Vec::from).into()),
         ("dns_message", crate::dns_message, queries()),
         ("spdy", crate::spdy, vec![frames.into()]),
-        ("datastore_http2", crate::datastore_http2, calls()),
-        ("bbolt", crate::bbolt, vec![bolt_file()]),
     ]
 }
