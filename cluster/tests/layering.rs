@@ -293,6 +293,34 @@ fn plumbing_exists_once() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// The files that charge a series to the cluster although its labels do not stand in the code, and why no tenant can
+/// choose them. The compiler makes every other such series name its tenant.
+const SERIES_OF_THE_CLUSTER: [(&str, &str); 11] = [
+    ("apiserver/admission/src/dynamic/validating_policy.rs", "policies"),
+    ("apiserver/src/aggregation/upkeep.rs", "APIServices"),
+    ("apiserver/src/endpoints/metrics.rs", "fixed verbs, paths and codes"),
+    ("apiserver/src/flow_control/fairness/metrics.rs", "FlowSchemas"),
+    ("kubelet/src/metrics.rs", "the methods of CRI"),
+    ("machinery/client/src/health.rs", "the kinds that are served"),
+    ("machinery/client/src/metrics.rs", "the component's own names"),
+    ("network/proxy/src/status.rs", "two codes"),
+    ("scheduler/src/metrics.rs", "the configured profiles"),
+    ("scheduler/src/queue/groups.rs", "the configured profiles"),
+    ("scheduler/src/queue/mod.rs", "the kinds of events"),
+];
+
+#[test]
+fn every_metric_family_charges_the_tenant_that_chooses_its_labels() {
+    let mut found = occurrences("Owner::CLUSTER");
+    found.retain(|name| !name.starts_with("base/metrics/"));
+    found.sort();
+    assert_eq!(
+        found,
+        SERIES_OF_THE_CLUSTER.map(|(name, _)| name),
+        "use `Owner::tenant` if a tenant or a client can choose a label's value; otherwise list the file with its reason"
+    );
+}
+
 /// A build that does not name the feature must not know of the bugs.
 #[test]
 fn seeded_bugs_are_asked_for() {

@@ -1,7 +1,7 @@
 //! What the kubelet counts and times for `/metrics`, under upstream's names.
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Pod, Volume};
-use keelson_metrics::{Counter, Family, HealthChecks, Histogram, Registry};
+use keelson_metrics::{Counter, Family, HealthChecks, Histogram, Owner, Registry};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct Metrics {
     pub registry: Registry,
     pub evictions: Counters,
     pub preemptions: Counters,
-    pub rejections: Counters,
+    rejections: Counters,
     pub started_pods: Counters,
     pub started_containers: Counters,
     pub pod_start: Histograms,
@@ -116,6 +116,17 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    /// Records that a pod was refused.
+    pub fn rejected(&self, pod: &Pod, reason: &str) {
+        // A pod may request any resource that it invents, and these series are never removed.
+        let reason = match reason.strip_prefix("OutOf") {
+            None | Some("cpu" | "memory" | "ephemeral-storage" | "pods") => reason,
+            Some(_) => "OutOfExtendedResources",
+        };
+        let owner = Owner::tenant(pod.namespace());
+        self.rejections.with_owner(owner, &[reason]).inc();
+    }
+
     /// Records that all containers are listed now.
     pub fn relisting(&self) {
         if let Some(last) = self.last_relist.lock().replace(Instant::now()) {
@@ -174,10 +185,12 @@ impl Metrics {
     /// Records a call of a CRI method, named in snake case.
     pub fn runtime_call(&self, method: &str, took: Duration, failed: bool) {
         let operation = method.replace("pod_sandbox", "podsandbox");
-        self.runtime_calls.with(&[&operation]).inc();
-        self.runtime_seconds.with(&[&operation]).observe_seconds(took);
+        self.runtime_calls.with_owner(Owner::CLUSTER, &[&operation]).inc();
+        self.runtime_seconds
+            .with_owner(Owner::CLUSTER, &[&operation])
+            .observe_seconds(took);
         if failed {
-            self.runtime_errors.with(&[&operation]).inc();
+            self.runtime_errors.with_owner(Owner::CLUSTER, &[&operation]).inc();
         }
     }
 }
@@ -197,4 +210,26 @@ fn plugin_name(volume: &Volume) -> &'static str {
         .into_iter()
         .find_map(|(is_used, name)| is_used.then_some(name))
         .unwrap_or("kubernetes.io/persistent-volume")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resources_that_pods_invent_share_one_series() {
+        let metrics = Metrics::default();
+        for reason in ["OutOfexample.com/a", "OutOfexample.com/b", "OutOfcpu"] {
+            metrics.rejected(&Pod::default(), reason);
+        }
+        let page = metrics.registry.render();
+        let series: Vec<_> = page
+            .lines()
+            .filter_map(|line| line.strip_prefix("kubelet_admission_rejections_total"))
+            .collect();
+        assert_eq!(
+            series,
+            [r#"{reason="OutOfExtendedResources"} 2"#, r#"{reason="OutOfcpu"} 1"#]
+        );
+    }
 }

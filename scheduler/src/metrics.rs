@@ -1,6 +1,6 @@
 //! kube-scheduler's metrics.
 use crate::queue::Attempt;
-use keelson_metrics::{Counter, Exponential, Family, Gauge, Histogram, Registry};
+use keelson_metrics::{Counter, Exponential, Family, Gauge, Histogram, Owner, Registry};
 use std::sync::Arc;
 
 /// Pods that took this many attempts or more share a series.
@@ -78,9 +78,9 @@ impl Metrics {
     /// An attempt has ended; `result` is `scheduled`, `unschedulable` or `error`.
     pub fn attempted(&self, attempt: &Attempt, result: &str) {
         let labels = [result, &attempt.pod.class.scheduler_name];
-        self.attempts.with(&labels).inc();
+        self.attempts.with_owner(Owner::CLUSTER, &labels).inc();
         self.attempt_seconds
-            .with(&labels)
+            .with_owner(Owner::CLUSTER, &labels)
             .observe_seconds(attempt.began.elapsed());
     }
 
@@ -93,7 +93,7 @@ impl Metrics {
             few => few.to_string(),
         };
         self.pod_seconds
-            .with(&[&attempts])
+            .with_owner(Owner::CLUSTER, &[&attempts])
             .observe_seconds(attempt.first_began.elapsed());
     }
 }

@@ -86,6 +86,8 @@ pub struct RequestInfo {
     pub is_below_watch: bool,
     /// get, list, watch, create, update, patch, delete, deletecollection, or the method in lower case.
     pub verb: String,
+    /// The tenant whose credentials the request has, whomever it impersonates. It is set once the request is authorized.
+    pub authorized_tenant: std::sync::OnceLock<String>,
 }
 
 /// Subresources that swallow the rest of the path.

@@ -6,6 +6,7 @@ use super::ask::{Question, Unreachable, get};
 use super::service::unavailable;
 use super::{Aggregation, Remote, documents, kind};
 use keelson_api_common::UserInfo;
+use keelson_metrics::Owner;
 
 use crate::cacher::{ListOptions, WatchEvent, WatchOptions};
 use crate::registry::Registry;
@@ -162,7 +163,7 @@ async fn report(registry: &Arc<Registry>, remote: &Remote, found: Result<Conditi
         if !found.is_true && remote.is_available() {
             registry
                 .unavailability_counters()
-                .with(&[&remote.name, found.reason])
+                .with_owner(Owner::CLUSTER, &[&remote.name, found.reason])
                 .inc();
         }
         write(registry, remote, &found).await?;

@@ -4,7 +4,7 @@
 use super::{Api, Peer, impersonate, metrics, pretty, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
-use crate::flow_control::QueueReport;
+use crate::flow_control::{QueueReport, heavy};
 use crate::trace;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -162,11 +162,19 @@ impl FilterChain<'_> {
         let user = authenticated?;
         // This precedes impersonation, so that nobody gets the privileges of a node's watch by impersonating one.
         let _watch_permit = flow_control.admit_watch(info, request.uri(), &user).await;
+        let tenant = heavy::tenant(&user.name).to_owned();
         let user = self.impersonate(user, request.headers()).await?;
         let timeout = self.timeout()?;
         let report = &mut self.queue_report;
         let permit = flow_control.admit(info, &user, timeout, &self.span, report).await?;
-        let handler = authorize_and_dispatch(self.api.clone(), info.clone(), user, permit.is_long_list(), request);
+        let handler = authorize_and_dispatch(
+            self.api.clone(),
+            info.clone(),
+            user,
+            tenant,
+            permit.is_long_list(),
+            request,
+        );
         permit.run(Box::pin(self.span.scope(handler))).await
     }
 
@@ -205,6 +213,7 @@ async fn authorize_and_dispatch(
     api: Arc<Api>,
     info: Arc<RequestInfo>,
     user: UserInfo,
+    tenant: String,
     is_long_list: bool,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
@@ -222,6 +231,7 @@ async fn authorize_and_dispatch(
         attributes.verb = "create".into();
         api.authorize(attributes).await?;
     }
+    info.authorized_tenant.get_or_init(|| tenant);
     if is_long_list {
         api.flow_control.wait_for_list_turn().await;
     }

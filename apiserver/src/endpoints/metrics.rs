@@ -9,7 +9,7 @@ use http::{HeaderMap, Response, StatusCode, header};
 use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
-use keelson_metrics::{CONTENT_TYPE, Counter, Family, Histogram, Page, Registry};
+use keelson_metrics::{CONTENT_TYPE, Counter, Family, Histogram, Owner, Page, Registry};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -124,8 +124,12 @@ fn is_served(catalogue: &Catalogue, info: &RequestInfo) -> bool {
 /// Counts an answered request.
 pub fn record(api: &Api, info: &RequestInfo, verb: &'static str, status: StatusCode, took: Duration) {
     let code = status.as_str();
-    // Only what is served becomes a label, so that made-up paths create no series.
-    let labels = if info.is_resource && (status.is_success() || is_served(&api.registry.catalogue(), info)) {
+    // Only what is served and authorized becomes a label, so that strangers and made-up paths create no series.
+    let tenant = info.authorized_tenant.get();
+    let tenant =
+        tenant.filter(|_| info.is_resource && (status.is_success() || is_served(&api.registry.catalogue(), info)));
+    let owner = tenant.map_or(Owner::CLUSTER, Owner::tenant);
+    let labels = if tenant.is_some() {
         let scope = if !info.name.is_empty() || verb == "POST" {
             "resource"
         } else if info.namespace.is_empty() {
@@ -150,13 +154,19 @@ pub fn record(api: &Api, info: &RequestInfo, verb: &'static str, status: StatusC
         ["", verb, path.unwrap_or(""), "", "", "", "", code, ""]
     };
     let metrics = &api.metrics;
-    metrics.requests.with(&labels).inc();
+    metrics.requests.with_owner(owner, &labels).inc();
     if !matches!(verb, "WATCH" | "CONNECT") {
-        metrics.seconds.with(&labels[..DURATION_LABELS]).observe_seconds(took);
+        metrics
+            .seconds
+            .with_owner(owner, &labels[..DURATION_LABELS])
+            .observe_seconds(took);
     }
     // An eviction's 429 comes from a disruption budget.
     if status == 504 || (status == 429 && info.subresource != "eviction") {
-        metrics.terminations.with(&labels[..TERMINATION_LABELS]).inc();
+        metrics
+            .terminations
+            .with_owner(owner, &labels[..TERMINATION_LABELS])
+            .inc();
     }
 }
 

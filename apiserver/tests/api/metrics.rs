@@ -83,3 +83,33 @@ async fn health_checks_show_as_metrics_and_as_a_component_status() {
     assert!(others["items"][0].is_null(), "{others}");
     cluster.stop().await;
 }
+
+/// Returns the lines of a page that have all of these texts.
+fn lines_with<'a>(page: &'a str, pairs: &[&str]) -> Vec<&'a str> {
+    let has_all = |line: &&str| pairs.iter().all(|pair| line.contains(pair));
+    page.lines().filter(has_all).collect()
+}
+
+#[tokio::test]
+async fn requests_that_are_not_authorized_name_no_resource_in_any_family() {
+    let cluster = Cluster::start().await;
+    let address = cluster.server.local_addr();
+    let without_credentials = harness::User::remote(cluster.dir.path(), address, Default::default());
+    let without_rights = cluster.user("jane", &["system:authenticated"]);
+    for user in [without_credentials, without_rights] {
+        for method in [http::Method::GET, http::Method::PUT, http::Method::DELETE] {
+            for rest in ["", "/a", "/a/status?dryRun=All"] {
+                let path = format!("/apis/batch/v1/namespaces/default/cronjobs{rest}");
+                let response = user.send(method.clone(), &path, &[], Vec::new()).await;
+                assert!(matches!(response.code, 401 | 403), "{}", response.text());
+            }
+        }
+    }
+    let page = cluster.admin().metrics().await;
+    assert_eq!(lines_with(&page, &[r#"resource="cronjobs""#, "verb="]), [""; 0]);
+    let refused = lines_with(&page, &["apiserver_request_total{code=\"40", r#"resource="""#]);
+    let counts = refused
+        .iter()
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<u32>().unwrap());
+    assert_eq!(counts.sum::<u32>(), 18);
+}

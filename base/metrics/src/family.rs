@@ -1,12 +1,11 @@
 //! The series of one metric: an instrument for each combination of label values.
 
+use crate::owner::{Account, Owner};
+use crate::series::{Series, SeriesTable};
 use crate::{Counter, Gauge, Histogram, Labels, Page, float};
 use parking_lot::{Mutex, RwLock};
 use std::any::Any;
 use std::sync::Arc;
-
-/// Series of one family. Further combinations of labels are not reported.
-pub const SERIES_MAX: usize = 10_000;
 
 /// A gauge whose value is computed at each scrape.
 #[derive(Default)]
@@ -52,14 +51,11 @@ impl Instrument for Histogram {
     }
 }
 
-type Series<I> = (Arc<[Box<str>]>, Arc<I>);
-
 /// Instruments of one name, by the values of their labels.
 pub struct Family<I> {
     labels: &'static [&'static str],
     make: Box<dyn Fn() -> I + Send + Sync>,
-    /// Sorted by label values.
-    series: RwLock<Vec<Series<I>>>,
+    series: RwLock<SeriesTable<I>>,
 }
 
 impl<I> Family<I> {
@@ -67,33 +63,36 @@ impl<I> Family<I> {
         Family {
             labels,
             make,
-            series: RwLock::default(),
+            series: RwLock::new(SeriesTable::new()),
         }
     }
 
     /// Drops the series for which `keep` is false. It gets their values in the order of the labels.
     pub fn retain(&self, keep: &dyn Fn(&[Box<str>]) -> bool) {
-        self.series.write().retain(|(values, _)| keep(values));
+        self.series.write().retain(keep);
     }
 
-    /// The instrument for these values, given in the order of the labels. The first call creates it.
-    pub fn with(&self, values: &[&str]) -> Arc<I> {
+    /// Returns the instrument for values that stand in the code, given in the order of the labels. The first call
+    /// creates it.
+    pub fn with(&self, values: &[&'static str]) -> Arc<I> {
+        self.with_owner(Owner::CLUSTER, values)
+    }
+
+    /// Returns the instrument for values that `owner` has chosen. If the family is full and `owner` has the most series,
+    /// a new instrument is not reported.
+    pub fn with_owner(&self, owner: Owner, values: &[&str]) -> Arc<I> {
         debug_assert_eq!(values.len(), self.labels.len(), "{:?}", self.labels);
-        let find = |series: &[Series<I>]| {
-            let at = series.binary_search_by(|(known, _)| known.iter().map(|v| &**v).cmp(values.iter().copied()));
-            at.map(|at| series[at].1.clone())
-        };
-        if let Ok(found) = find(&self.series.read()) {
+        if let Some(found) = self.series.read().get(owner, values) {
             return found;
         }
+        let account = Account::new(owner, self.labels, values);
+        let instrument = Arc::new((self.make)());
         let mut series = self.series.write();
-        find(&series).unwrap_or_else(|at| {
-            let made = Arc::new((self.make)());
-            if series.len() < SERIES_MAX {
-                series.insert(at, (values.iter().map(|&v| v.into()).collect(), made.clone()));
-            }
-            made
-        })
+        if let Some(found) = series.get(owner, values) {
+            return found;
+        }
+        series.insert(account, values, instrument.clone());
+        instrument
     }
 }
 
@@ -111,7 +110,8 @@ impl<I: Instrument> AnyFamily for Family<I> {
     }
     fn write(&self, page: &mut Page, name: &str, help: &str) {
         // A copy, so that no request waits for a scrape.
-        let series = self.series.read().clone();
+        let copy = |series: &Series<I>| (series.values.clone(), series.instrument.clone());
+        let series: Vec<_> = self.series.read().all().iter().map(copy).collect();
         if series.is_empty() {
             return;
         }

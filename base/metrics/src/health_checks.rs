@@ -1,6 +1,6 @@
 //! `/metrics/slis`: the results of a component's health checks.
 
-use crate::Registry;
+use crate::{Owner, Registry};
 
 /// It has no `process_*`: Prometheus scrapes this page and `/metrics` under the same labels.
 #[derive(Default)]
@@ -14,13 +14,14 @@ impl HealthChecks {
             "1 if the check passed last time.",
             &["name", "type"],
         );
-        last.with(&[name, kind]).set(passed.into());
+        last.with_owner(Owner::CLUSTER, &[name, kind]).set(passed.into());
         let runs = self.0.counters(
             "kubernetes_healthchecks_total",
             "Runs of a check.",
             &["name", "status", "type"],
         );
-        runs.with(&[name, if passed { "success" } else { "error" }, kind]).inc();
+        runs.with_owner(Owner::CLUSTER, &[name, if passed { "success" } else { "error" }, kind])
+            .inc();
     }
 
     /// The page.

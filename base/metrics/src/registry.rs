@@ -1,7 +1,7 @@
 //! The metrics of one component, by name.
 
 use crate::family::{AnyFamily, Instrument};
-use crate::{Computed, Counter, Family, Gauge, Histogram, Page, process};
+use crate::{Computed, Counter, Family, Gauge, Histogram, Owner, Page, process};
 use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -98,7 +98,8 @@ impl Registry {
             "Always 1; the labels give the version.",
             labels,
         );
-        info.with(&[major, minor, version, "rustc", platform]).set(1);
+        info.with_owner(Owner::CLUSTER, &[major, minor, version, "rustc", platform])
+            .set(1);
         self
     }
 
@@ -121,7 +122,6 @@ impl Registry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SERIES_MAX;
 
     #[test]
     fn a_name_is_one_family_of_one_registry() {
@@ -139,13 +139,5 @@ mod tests {
             # HELP c Half.\n# TYPE c gauge\nc 0.5\n# HELP process_cpu_seconds_total ";
         assert_eq!(&registry.render()[..expected.len()], expected);
         assert!(!Registry::default().render().contains("a_total"));
-    }
-
-    #[test]
-    fn the_series_of_a_family_are_bounded() {
-        let registry = Registry::default();
-        let family = registry.gauges("many", "Many.", &["n"]);
-        (0..SERIES_MAX + 5).for_each(|n| family.with(&[&n.to_string()]).set(1));
-        assert_eq!(registry.render().matches("many{").count(), SERIES_MAX);
     }
 }

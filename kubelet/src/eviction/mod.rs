@@ -190,7 +190,7 @@ impl Manager {
     }
 
     /// Begins an eviction. The future resolves when the pod's resources should be free.
-    fn evict(&mut self, pod: &Pod, signal: &str, ending: Ending) -> impl Future<Output = ()> + use<> {
+    fn evict(&mut self, pod: &Pod, signal: &'static str, ending: Ending) -> impl Future<Output = ()> + use<> {
         let name = pod.full_name();
         tracing::info!(pod = name, signal, why = ending.message, "evicting");
         self.agent.metrics.evictions.with(&[signal]).inc();

@@ -4,6 +4,7 @@ use crate::agent::Agent;
 use crate::pod::{PodExt, is_static};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::Api;
+use keelson_metrics::Owner;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,7 +29,12 @@ impl Worker {
                 grace_seconds_max: None,
             };
             let ended = preemption.victims.iter().map(|uid| {
-                agent.metrics.preemptions.with(&[&preemption.resource]).inc();
+                let owner = Owner::tenant(pod.namespace());
+                agent
+                    .metrics
+                    .preemptions
+                    .with_owner(owner, &[&preemption.resource])
+                    .inc();
                 agent.pods.end(uid, ending.clone())
             });
             let ended = futures::future::join_all(ended);

@@ -14,7 +14,7 @@ impl Worker {
     /// Ends the pod before it has begun.
     pub(super) fn refuse(&mut self, pod: &Pod, refusal: Refusal) {
         self.agent.warning(pod, None, &refusal.reason, refusal.message.clone());
-        self.agent.metrics.rejections.with(&[&refusal.reason]).inc();
+        self.agent.metrics.rejected(pod, &refusal.reason);
         self.context.failure = Some(as_failure(&refusal));
     }
 

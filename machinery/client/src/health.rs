@@ -1,7 +1,7 @@
 //! What the informers of one component cannot list or read.
 use crate::Client;
 use crate::reflector::Unreadable;
-use keelson_metrics::{Counter, Family, Registry};
+use keelson_metrics::{Counter, Family, Owner, Registry};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -134,7 +134,7 @@ impl Record {
         if let Some(registry) = metrics.filter(|_| is_new) {
             let help = "Versions of objects that an informer could not read.";
             let family = registry.counters("informer_unreadable_objects_total", help, &["resource"]);
-            family.with(&[&self.resource]).inc();
+            family.with_owner(Owner::CLUSTER, &[&self.resource]).inc();
             self.health.0.lock().unreadable_counters = Some(family);
         }
         is_new

@@ -3,7 +3,7 @@ use crate::leader::LeaderElection;
 use crate::transport::BoxError;
 use crate::{Body, Client, Transport};
 use async_trait::async_trait;
-use keelson_metrics::{Counter, Family, Gauge, Histogram, Registry};
+use keelson_metrics::{Counter, Family, Gauge, Histogram, Owner, Registry};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -48,9 +48,11 @@ impl Transport for Measured {
         let answer = self.inner.send(req).await;
         let status = answer.as_ref().map(http::Response::status);
         let code = status.as_ref().map_or("<error>", http::StatusCode::as_str);
-        self.requests.with(&[method.as_str(), code, &self.host]).inc();
+        self.requests
+            .with_owner(Owner::CLUSTER, &[method.as_str(), code, &self.host])
+            .inc();
         self.seconds
-            .with(&[method.as_str(), &self.host])
+            .with_owner(Owner::CLUSTER, &[method.as_str(), &self.host])
             .observe_seconds(began.elapsed());
         answer
     }
@@ -62,7 +64,7 @@ impl LeaderElection {
         let help = "1 while this process holds the Lease.";
         registry
             .gauges("leader_election_master_status", help, &["name"])
-            .with(&[&self.name])
+            .with_owner(Owner::CLUSTER, &[&self.name])
     }
 }
 
@@ -88,7 +90,7 @@ impl QueueMetrics {
             let load = load.clone();
             registry
                 .computed(name, help, &["name"])
-                .with(&[queue])
+                .with_owner(Owner::CLUSTER, &[queue])
                 .set(move || read(load()));
         };
         gauge("workqueue_depth", "Items that wait for a worker.", |l| l.depth as f64);
@@ -102,11 +104,15 @@ impl QueueMetrics {
             "Time spent so far on the oldest item in progress.",
             |l| l.running.iter().max().map_or(0.0, Duration::as_secs_f64),
         );
-        let counter = |name, help| registry.counters(name, help, &["name"]).with(&[queue]);
+        let counter = |name, help| {
+            registry
+                .counters(name, help, &["name"])
+                .with_owner(Owner::CLUSTER, &[queue])
+        };
         let histogram = |name, help| {
             registry
                 .histograms(name, help, &["name"], &QUEUE_SECONDS)
-                .with(&[queue])
+                .with_owner(Owner::CLUSTER, &[queue])
         };
         QueueMetrics {
             adds: counter("workqueue_adds_total", "Items added."),

@@ -6,7 +6,7 @@ use crate::{Error, Options};
 use hyper::StatusCode;
 use ipnet::IpNet;
 use k8s_openapi::jiff::Timestamp;
-use keelson_metrics::Registry;
+use keelson_metrics::{Owner, Registry};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::net::SocketAddr;
@@ -60,7 +60,7 @@ impl Pages for Status {
         };
         body["healthy"] = json!(is_healthy);
         let response = http::health(is_healthy, &body);
-        answers.with(&[response.status().as_str()]).inc();
+        answers.with_owner(Owner::CLUSTER, &[response.status().as_str()]).inc();
         response
     }
 }

@@ -4,7 +4,7 @@
 //! back to the same group, the others would have failed too. If anything else becomes of it, the next pod is woken.
 use crate::framework::{ClusterEvent, Locality, Plugin, PodId, PodInfo, digest_of};
 use ahash::AHashMap;
-use keelson_metrics::{Family, Gauge, Registry};
+use keelson_metrics::{Family, Gauge, Owner, Registry};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ impl Group {
     fn report(&self, by_plugin: &Family<Gauge>, pods: i64) {
         for plugin in &self.cause.plugins {
             by_plugin
-                .with(&[plugin.name(), &self.sample.class.scheduler_name])
+                .with_owner(Owner::CLUSTER, &[plugin.name(), &self.sample.class.scheduler_name])
                 .add(pods);
         }
     }

@@ -14,7 +14,7 @@ use crate::framework::{ClusterEvent, PodId, PodInfo};
 use ahash::AHashMap;
 pub use groups::Cause;
 use groups::Groups;
-use keelson_metrics::{Counter, Family, Gauge, Registry};
+use keelson_metrics::{Counter, Family, Gauge, Owner, Registry};
 use keelson_stdx::Backoff;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -280,7 +280,9 @@ impl Queue {
         entry.place = Some((part, rank));
         self.parts[part as usize].insert(rank, id);
         self.pending[part as usize].add(1);
-        self.incoming.with(&[LABELS[part as usize], event]).inc();
+        self.incoming
+            .with_owner(Owner::CLUSTER, &[LABELS[part as usize], event])
+            .inc();
     }
 
     fn leave(&mut self, id: PodId) -> Option<&mut Entry> {

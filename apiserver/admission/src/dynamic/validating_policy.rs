@@ -5,6 +5,7 @@ use keelson_api_common::audit;
 use keelson_cel::Value as Cel;
 use keelson_cel::admission::{Decisions, Inputs, OUT_OF_BUDGET, Scope};
 use keelson_machinery::status::ApiError;
+use keelson_metrics::Owner;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -169,7 +170,7 @@ impl<'p> Verdict<'p> {
                 .dynamic
                 .metrics
                 .checks
-                .with(&[&policy.name, &binding.name, error_type, action])
+                .with_owner(Owner::CLUSTER, &[&policy.name, &binding.name, error_type, action])
                 .inc()
         };
         if reason.is_none() && policy.fails_open {

@@ -10,6 +10,7 @@ use keelson_machinery::names::qualified_name;
 use keelson_machinery::patch::json_patch;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{entries, items, text};
+use keelson_metrics::Owner;
 use keelson_webhooks::{Endpoint, review_version};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -154,6 +155,8 @@ impl Webhook {
         } else {
             ("validating", "validating")
         };
+        // A webhook chooses the codes of its responses.
+        let owner = Owner::tenant(name);
         let began = Instant::now();
         let (outcome, code, error_type) = match self.exchange(view).await {
             Ok(response) => {
@@ -164,7 +167,7 @@ impl Webhook {
             }
             Err(error) if self.fails_open => {
                 tracing::warn!(webhook = name, error, "failed calling webhook, failing open");
-                metrics.failed_open.with(&[name, phase]).inc();
+                metrics.failed_open.with_owner(owner, &[name, phase]).inc();
                 audit::annotate(format!("failed-open.{audited_as}.{key}"), name);
                 (Ok(Vec::new()), 503, "")
             }
@@ -177,13 +180,16 @@ impl Webhook {
         let (operation, code, rejected) = (r.operation.name(), code.to_string(), outcome.is_err().to_string());
         metrics
             .seconds
-            .with(&[name, phase, operation, &rejected])
+            .with_owner(owner, &[name, phase, operation, &rejected])
             .observe_seconds(began.elapsed());
-        metrics.requests.with(&[name, phase, operation, &rejected, &code]).inc();
+        metrics
+            .requests
+            .with_owner(owner, &[name, phase, operation, &rejected, &code])
+            .inc();
         if outcome.is_err() {
             metrics
                 .rejections
-                .with(&[name, phase, operation, error_type, &code])
+                .with_owner(owner, &[name, phase, operation, error_type, &code])
                 .inc();
         }
         outcome

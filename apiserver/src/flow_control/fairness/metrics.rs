@@ -3,7 +3,7 @@
 use super::config::{Config, Schema};
 use super::level::State;
 use keelson_api_common::RequestInfo;
-use keelson_metrics::{Counter, Family, Histogram, Page, Registry};
+use keelson_metrics::{Counter, Family, Histogram, Owner, Page, Registry};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,10 +74,10 @@ impl Series {
         let name = &*schema.name;
         let level = &*schema.level.name;
         Series {
-            dispatched: families.dispatched.with(&[name, level]),
-            wait: families.wait.with(&[name, level, "true"]),
-            regular: families.execution.with(&[name, level, "regular"]),
-            watch: families.execution.with(&[name, level, "watch"]),
+            dispatched: families.dispatched.with_owner(Owner::CLUSTER, &[name, level]),
+            wait: families.wait.with_owner(Owner::CLUSTER, &[name, level, "true"]),
+            regular: families.execution.with_owner(Owner::CLUSTER, &[name, level, "regular"]),
+            watch: families.execution.with_owner(Owner::CLUSTER, &[name, level, "watch"]),
             families: families.clone(),
         }
     }
@@ -99,8 +99,14 @@ impl Series {
     pub fn rejected(&self, schema: &Schema, reason: &str, waited: Duration) {
         let name = &*schema.name;
         let level = &*schema.level.name;
-        self.families.rejected.with(&[name, level, reason]).inc();
-        self.families.wait.with(&[name, level, "false"]).observe_seconds(waited);
+        self.families
+            .rejected
+            .with_owner(Owner::CLUSTER, &[name, level, reason])
+            .inc();
+        self.families
+            .wait
+            .with_owner(Owner::CLUSTER, &[name, level, "false"])
+            .observe_seconds(waited);
     }
 }
 

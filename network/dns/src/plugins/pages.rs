@@ -8,7 +8,7 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::{Name, RecordType};
 use hyper::header::CONTENT_TYPE;
 use hyper_util::rt::TokioIo;
-use keelson_metrics::{Counter, Exponential, Family, Histogram, Registry};
+use keelson_metrics::{Counter, Exponential, Family, Histogram, Owner, Registry};
 use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -117,9 +117,14 @@ impl Metrics {
             RecordType::Unknown(_) => "other",
             known => known.into(),
         };
-        self.requests.with(&[server, &zone, protocol, family, kind]).inc();
-        self.responses.with(&[server, &zone, code_name(reply)]).inc();
-        self.durations.with(&[server, &zone]).observe_seconds(took);
+        let owner = Owner::tenant(client.ip());
+        self.requests
+            .with_owner(owner, &[server, &zone, protocol, family, kind])
+            .inc();
+        self.responses
+            .with_owner(owner, &[server, &zone, code_name(reply)])
+            .inc();
+        self.durations.with_owner(owner, &[server, &zone]).observe_seconds(took);
     }
 }
 

@@ -9,7 +9,7 @@ use crate::routing::config::Config;
 use crate::routing::rule::{Origin, Rule};
 use http::request::Parts;
 use http::{HeaderValue, Response, header};
-use keelson_metrics::{Counter, Exponential, Family, Histogram, Registry};
+use keelson_metrics::{Counter, Exponential, Family, Histogram, Owner, Registry};
 use keelson_stdx::{LogFile, Rotation};
 use parking_lot::RwLock;
 use std::collections::HashSet;
@@ -275,10 +275,14 @@ impl Drop for Record {
             && served.contains(origin)
         {
             let labels = [namespace, name, service, host, path, self.method, &status];
-            observer.requests.with(&labels).inc();
-            observer.durations.with(&labels).observe(seconds);
-            observer.request_sizes.with(&labels).observe(received as f64);
-            observer.response_sizes.with(&labels).observe(sent as f64);
+            let owner = Owner::tenant(namespace);
+            observer.requests.with_owner(owner, &labels).inc();
+            observer.durations.with_owner(owner, &labels).observe(seconds);
+            observer
+                .request_sizes
+                .with_owner(owner, &labels)
+                .observe(received as f64);
+            observer.response_sizes.with_owner(owner, &labels).observe(sent as f64);
         }
         if let Some([request, agent, id]) = &self.line {
             let backend = if service.is_empty() {

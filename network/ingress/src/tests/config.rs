@@ -155,3 +155,48 @@ async fn requests_are_logged_and_counted() {
     f.apply(&[ingress("quiet/ Prefix b", &[]), settings(&[("enable-metrics", "true")])]);
     assert!(!f.options.metrics.render().contains(r#"service="a""#));
 }
+
+#[tokio::test]
+async fn a_namespace_that_fills_the_metrics_hides_neither_other_namespaces_nor_errors() {
+    const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+    let fixture = Fixture::new().await;
+    let hosts = keelson_metrics::SERIES_MAX.div_ceil(METHODS.len());
+    let mut greedy = ingress("greedy/ Prefix a", &[("permanent-redirect", "http://a")]);
+    let paths = greedy["spec"]["rules"][0]["http"].clone();
+    let rule = |host| json!({"host": format!("h{host}"), "http": paths});
+    greedy["spec"]["rules"] = (0..hosts).map(rule).collect();
+    let mut other = ingress("other/ Prefix a", &[]);
+    other["metadata"]["namespace"] = "y".into();
+    let broken = ingress("broken/ Prefix missing", &[]);
+    fixture.apply(&[greedy, other, broken, settings(&[("enable-metrics", "true")])]);
+
+    let mut requests = String::new();
+    for host in 0..hosts {
+        requests.extend(METHODS.map(|method| format!("{method} / HTTP/1.1\r\nHost: h{host}\r\n\r\n")));
+    }
+    requests.push_str("GET / HTTP/1.1\r\nHost: h0\r\nConnection: close\r\n\r\n");
+    let (mut reader, mut writer) = fixture.connect(80).await.into_split();
+    let mut responses = tokio::io::sink();
+    let sent = writer.write_all(requests.as_bytes());
+    tokio::try_join!(sent, tokio::io::copy(&mut reader, &mut responses)).unwrap();
+    fixture.check(&[("GET other/", "200 OK"), ("GET broken/", "503")]).await;
+
+    let registry = &fixture.options.metrics;
+    let page = registry.render();
+    for family in [
+        "requests",
+        "request_duration_seconds_count",
+        "request_size_count",
+        "response_size_count",
+    ] {
+        let start = format!("nginx_ingress_controller_{family}{{");
+        let series: Vec<_> = page.lines().filter_map(|line| line.strip_prefix(&start)).collect();
+        assert_eq!(series.len(), keelson_metrics::SERIES_MAX);
+        for host in ["host=\"other\"", "host=\"broken\""] {
+            assert!(
+                series.iter().any(|labels| labels.starts_with(host)),
+                "{family} lacks {host}"
+            );
+        }
+    }
+}
