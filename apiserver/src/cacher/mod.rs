@@ -160,6 +160,7 @@ pub struct Cacher {
     follower: OnceLock<Arc<dyn Follower>>,
     /// Locked before `state`.
     broadcasts: broadcast::Broadcasts,
+    audience: Arc<broadcast::Audience>,
     /// Held during a backfill. One from this revision has failed.
     backfill_floor: tokio::sync::Mutex<Revision>,
     counts: statistics::Counts,
@@ -197,6 +198,7 @@ impl Cacher {
             long_lists: Arc::default(),
             follower: OnceLock::new(),
             broadcasts: Default::default(),
+            audience: Default::default(),
             backfill_floor: Default::default(),
             counts: Default::default(),
         })

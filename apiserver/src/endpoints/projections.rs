@@ -11,8 +11,11 @@ use std::sync::Arc;
 
 /// Different projections in use at once. Further watches get whole objects.
 const PROJECTIONS_MAX: usize = 512;
+/// Those of them that one node has introduced. Its components need about twenty.
+const PROJECTIONS_PER_NODE_MAX: usize = 64;
+const NODE_PREFIX: &str = "system:node:";
 const COMPONENT_PREFIXES: [&str; 4] = [
-    "system:node:",
+    NODE_PREFIX,
     "system:keelson-",
     "system:kube-",
     "system:serviceaccount:kube-system:",
@@ -26,8 +29,14 @@ pub struct Projections(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    by_text: HashMap<(TypeId, String), Numbered>,
+    by_text: HashMap<(TypeId, String), Entry>,
     last_number: u64,
+}
+
+struct Entry {
+    projection: Numbered,
+    /// The tenant that has requested it first.
+    tenant: String,
 }
 
 /// Each projection costs an encoding of every event, so only the cluster's components and administrators may have one.
@@ -44,18 +53,26 @@ impl Projections {
         };
         let (key, mut state) = ((id, text.to_owned()), self.0.lock());
         if let Some(known) = state.by_text.get(&key) {
-            return Ok(Some(known.clone()));
+            return Ok(Some(known.projection.clone()));
         }
         let parsed = Projection::parse(id, text)
             .map_err(|why| ApiError::bad_request(format!("invalid {FIELDS_PARAMETER}: {why}")))?;
         state
             .by_text
-            .retain(|_, (_, projection)| Arc::strong_count(projection) > 1);
-        if state.by_text.len() >= PROJECTIONS_MAX {
+            .retain(|_, entry| Arc::strong_count(&entry.projection.1) > 1);
+        let tenant = info.authorized_tenant.get().unwrap_or(&user.name).clone();
+        let introduced = state.by_text.values().filter(|entry| entry.tenant == tenant).count();
+        let has_used_share = tenant.starts_with(NODE_PREFIX) && introduced >= PROJECTIONS_PER_NODE_MAX;
+        if has_used_share || state.by_text.len() >= PROJECTIONS_MAX {
             return Ok(None);
         }
         state.last_number += 1;
-        let numbered = (state.last_number, Arc::new(parsed));
-        Ok(Some(state.by_text.entry(key).or_insert(numbered).clone()))
+        let projection = (state.last_number, Arc::new(parsed));
+        let entry = Entry {
+            projection: projection.clone(),
+            tenant,
+        };
+        state.by_text.insert(key, entry);
+        Ok(Some(projection))
     }
 }

@@ -225,7 +225,8 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         && wanted.form == Form::Object
         && batched_watch::is_accepted(call.headers)
         && !options.catch_up
-        && let Some(member) = cacher.subscribe(&options, fields).await?
+        && let Some(tenant) = info.authorized_tenant.get()
+        && let Some(member) = cacher.subscribe(&options, fields, tenant).await?
     {
         return Ok(batched_watch::respond(
             member,

@@ -9,6 +9,7 @@ mod allocation;
 mod audit;
 mod authentication;
 mod authorization;
+mod batch_shares;
 mod batches;
 mod beside_stock;
 mod cel;

@@ -1,6 +1,7 @@
 //! One client's way through the log of a broadcast.
 
 use super::Broadcast;
+use super::audience::Seat;
 use super::log::Link;
 use crate::cacher::watch::too_old;
 use bytes::Bytes;
@@ -14,6 +15,9 @@ use tokio::sync::watch;
 /// A batched watch.
 pub struct Member {
     broadcast: Arc<Broadcast>,
+    seat: Seat,
+    /// Whether frames were sent since the member last waited.
+    has_sent: bool,
     published: watch::Receiver<bool>,
     /// The client has the objects as they were at this revision. `None` before its list.
     position: Option<Revision>,
@@ -22,10 +26,12 @@ pub struct Member {
 }
 
 impl Member {
-    pub(super) fn new(broadcast: Arc<Broadcast>, revision: Revision, is_listed: bool) -> Member {
+    pub(super) fn new(broadcast: Arc<Broadcast>, seat: Seat, revision: Revision, is_listed: bool) -> Member {
         Member {
             published: broadcast.published.subscribe(),
             broadcast,
+            seat,
+            has_sent: false,
             position: is_listed.then_some(revision),
             listing: (!is_listed).then_some(revision),
         }
@@ -48,12 +54,19 @@ impl Member {
                     Link::new(batch::frame(FrameKind::Listed, scanned, &[]).into(), head)
                 }
                 None => {
+                    // Only a member that has caught up pauses, so that it does not fall behind the log.
+                    if std::mem::take(&mut self.has_sent)
+                        && let Some(pause) = self.seat.own_pause()
+                    {
+                        Box::pin(tokio::time::sleep(pause)).await;
+                    }
                     // It cannot fail: the broadcast holds the sender.
                     let _ = self.published.changed().await;
                     continue;
                 }
             };
             self.position = Some(link.to);
+            self.has_sent = true;
             self.broadcast
                 .cacher
                 .counts

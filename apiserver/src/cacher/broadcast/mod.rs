@@ -3,12 +3,14 @@
 //! A task gathers the cache's changes into batches, less often the more members there are. Members have no queues: each
 //! has a position in the shared log. A change outside the projection reaches nobody.
 
+mod audience;
 mod encode;
 mod log;
 mod member;
 
 use super::options::{self, Start};
 use super::{Cacher, WatchOptions};
+pub(super) use audience::Audience;
 use encode::Encoder;
 use keelson_machinery::codec::Projection;
 use keelson_machinery::status::ApiError;
@@ -18,16 +20,11 @@ pub use member::Member;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Different broadcasts of one kind. Further watches are ordinary ones.
 const BROADCASTS_MAX: usize = 256;
-/// A batch costs a write to each member, of about 60 µs. So the pause after it grows with the members of the kind's
-/// broadcasts for each thread.
-const PAUSE_PER_MEMBER: Duration = Duration::from_millis(4);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// By what they select and project.
 pub(super) type Broadcasts = Mutex<HashMap<String, Arc<Broadcast>>>;
@@ -51,6 +48,7 @@ impl Cacher {
         self: &Arc<Self>,
         o: &WatchOptions,
         fields: &Arc<Projection>,
+        tenant: &str,
     ) -> Result<Option<Member>, ApiError> {
         let (start, Some(type_id)) = (options::watch(o)?, self.kind.served_as_stored()) else {
             return Ok(None);
@@ -62,7 +60,9 @@ impl Cacher {
         };
         let name = format!("{:?}", (&o.namespace, &o.labels, &o.fields, Arc::as_ptr(fields)));
         let mut all = self.broadcasts.lock();
-        if !o.include_damaged || all.len() >= BROADCASTS_MAX && !all.contains_key(&name) {
+        let seat = self.audience.join(tenant);
+        let may_start_broadcast = all.len() < BROADCASTS_MAX && !seat.exceeds_share();
+        if !o.include_damaged || !may_start_broadcast && !all.contains_key(&name) {
             return Ok(None);
         }
         let broadcast = all.entry(name).or_insert_with_key(|name| {
@@ -84,7 +84,7 @@ impl Cacher {
             tokio::spawn(broadcast.clone().run(name.clone()));
             broadcast
         });
-        Ok(Some(Member::new(broadcast.clone(), revision, is_listed)))
+        Ok(Some(Member::new(broadcast.clone(), seat, revision, is_listed)))
     }
 
     pub(super) fn members(&self) -> usize {
@@ -100,7 +100,6 @@ impl Broadcast {
     /// Publishes until the last member has left, or the history has a gap.
     async fn run(self: Arc<Self>, name: String) {
         let (cacher, tick) = (&self.cacher, self.cacher.timing.tick);
-        let threads = tokio::runtime::Handle::current().metrics().num_workers() as f64;
         let (mut reached, mut bookmark_due) = (cacher.reached.subscribe(), Instant::now() + tick);
         loop {
             let is_due = Instant::now() >= bookmark_due;
@@ -111,12 +110,7 @@ impl Broadcast {
                 bookmark_due = Instant::now() + tick;
             }
             if has_published && !is_due {
-                tokio::time::sleep(
-                    PAUSE_PER_MEMBER
-                        .mul_f64(cacher.members() as f64 / threads)
-                        .min(PAUSE_MAX),
-                )
-                .await;
+                tokio::time::sleep(cacher.audience.common_pause()).await;
             }
             if let Ok(mut entrances) = self.entrances.try_lock() {
                 entrances.trim(&self.log.lock());
