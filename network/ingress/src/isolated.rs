@@ -36,7 +36,8 @@ impl IsolatedProxy {
             ..Options::default()
         };
         // Without name servers no name is looked up, and every address in a URL is refused.
-        let proxy = Proxy::new(Arc::default(), &options, Egress::new(&options, |_| false));
+        let egress = Egress::new(&options, |_| false);
+        let proxy = Proxy::with_egress(Arc::default(), &options, |address| address.is_loopback(), egress);
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let address = listener.local_addr()?;
         let listen: Listen = Arc::new(move |_| listener.try_clone());

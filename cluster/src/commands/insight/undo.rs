@@ -7,7 +7,7 @@ use keelson_client::untyped::{get, send};
 use keelson_insight::history::{for_reading, unified};
 use keelson_machinery::meta;
 use keelson_machinery::tree::{self, items, text};
-use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_stdx::failure::{Failure, Result};
 use serde_json::{Value, json};
 
 /// Writes that lose a race against a change of the status.

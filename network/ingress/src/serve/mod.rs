@@ -107,6 +107,16 @@ struct Peer {
 impl Proxy {
     /// Returns a proxy without routes or ports. It connects only to addresses that `may_reach` accepts.
     pub fn new(secrets: Arc<Secrets>, options: &Options, may_reach: fn(IpAddr) -> bool) -> Arc<Proxy> {
+        Proxy::with_egress(secrets, options, may_reach, egress::Egress::new(options, may_reach))
+    }
+
+    /// Returns such a proxy, in which `egress` finds the addresses of URLs and of ExternalName Services.
+    pub fn with_egress(
+        secrets: Arc<Secrets>,
+        options: &Options,
+        may_reach: fn(IpAddr) -> bool,
+        egress: egress::Egress,
+    ) -> Arc<Proxy> {
         let connections = Connections::new(CONNECTIONS_MAX);
         let limit = connections.capacity();
         let (cores, end) = (
@@ -120,7 +130,7 @@ impl Proxy {
             tasks: TaskTracker::new(),
             threads: ThreadPool::new("ingress", cores, end.clone()),
             end: end.drop_guard(),
-            egress: egress::Egress::new(options, may_reach),
+            egress,
             guard: Guard::new(options, may_reach),
             relayed: Default::default(),
             observer: observe::Observer::new(options.access_log.clone(), options.metrics.clone()),
