@@ -88,3 +88,20 @@ fn every_limit_has_a_row_in_the_manual() {
     }
     assert!(count > 40, "only {count} limits were found");
 }
+
+#[test]
+fn each_test_that_the_security_model_names_exists() {
+    let sources = files(&root(), "rs");
+    let comment = Regex::new(r"<!-- test (.+?) -->").unwrap();
+    let page = include_str!("../../docs/guides/security.md");
+    let names: Vec<&str> = comment
+        .captures_iter(page)
+        .map(|found| found.extract::<1>().1[0])
+        .collect();
+    assert!(names.len() > 20);
+    for name in names {
+        let forms = [format!("fn {name}("), format!("\"{name}\"")];
+        let has_test = |(_, text): &(String, String)| forms.iter().any(|form| text.contains(form));
+        assert!(sources.iter().any(has_test), "there is no test {name:?}");
+    }
+}

@@ -67,7 +67,8 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
     });
     let own = &ctx.state.cluster;
     while published.changed().await.is_ok() {
-        let signed = verify(&ctx.keys.read_ca()?, &published.borrow_and_update());
+        let data = published.borrow_and_update().clone();
+        let signed = ctx.keys.read_ca().and_then(|ca| verify(&ca, &data));
         let why = signed
             .as_ref()
             .err()

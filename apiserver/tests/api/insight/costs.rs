@@ -57,14 +57,20 @@ fn cost_of_path(path: &str) -> Option<Cost> {
 
 /// Returns the paths of the costliest requests, and fails if a route has no declared cost.
 async fn costliest_requests(admin: &User) -> Vec<String> {
-    let mut requests = Vec::new();
     for path in items(&admin.get("/").await.ok()["paths"]).iter().map(text) {
         assert!(cost_of_path(path).is_some(), "declare the cost of {path}");
-        let group = match path.split('/').collect::<Vec<_>>()[..] {
-            ["", "api", _] => "",
-            ["", "apis", group, _] => group,
-            _ => continue,
-        };
+    }
+    let mut versions = vec![(String::new(), "/api/v1".to_owned())];
+    for group in items(&admin.get("/apis").await.ok()["groups"]) {
+        for version in items(&group["versions"]) {
+            versions.push((
+                text(&group["name"]).into(),
+                format!("/apis/{}", text(&version["groupVersion"])),
+            ));
+        }
+    }
+    let mut requests = Vec::new();
+    for (group, path) in &versions {
         for resource in items(&admin.get(path).await.ok()["resources"]) {
             let name = text(&resource["name"]);
             let cost =
