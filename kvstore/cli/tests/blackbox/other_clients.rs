@@ -7,8 +7,14 @@ use crate::cluster::{Cluster, Kind, client_port, client_url, on_both, printed};
 use crate::workload::{Workload, revision_of};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 const MEMBER_COUNT: usize = 3;
+/// On a busy machine, unoptimized members miss the default heartbeats, and lose their leader without a kill.
+const TIMER_FLAGS: [&str; 2] = ["--heartbeat-interval=400", "--election-timeout=2000"];
+
+/// The tests take turns, because each runs six members and two clients.
+static TURN: Mutex<()> = Mutex::new(());
 
 #[derive(Clone, Copy)]
 enum Transport {
@@ -38,7 +44,8 @@ fn start_cluster(kind: Kind, transport: Transport) -> (Cluster, Vec<String>) {
                 endpoints.push(socket);
             }
         }
-        cluster.add(number, "new", MEMBER_COUNT, &[&listen_flag]);
+        let flags = [&TIMER_FLAGS[..], &[listen_flag.as_str()]].concat();
+        cluster.add(number, "new", MEMBER_COUNT, &flags);
         cluster.spawn(number);
     }
     cluster.wait_healthy();
@@ -50,7 +57,6 @@ fn kill_each_leader(kind: Kind, transport: Transport, directory: &Path, command_
     let mut command = Command::new(command_line[0]);
     command.args(&command_line[1..]).args(endpoints).current_dir(directory);
     let mut workload = Workload::start(&cluster, &mut command);
-    workload.wait_for_progress("before any failure");
 
     // Every member is killed once, so the watch and the renewals lose their connection wherever they began.
     for number in 1..=MEMBER_COUNT {
@@ -68,6 +74,7 @@ fn kill_each_leader(kind: Kind, transport: Transport, directory: &Path, command_
 }
 
 fn check_client(language: &str, transport: Transport, command_line: &[&str]) {
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let directory = install(language);
     on_both(|kind| kill_each_leader(kind, transport, &directory, command_line));
 }
@@ -88,7 +95,9 @@ fn python_grpcio_on_unix_sockets() {
 
 #[test]
 fn java_jetcd() {
-    check_client("java", Transport::Tcp, &["java", "-cp", ".:jars/*", "Workload"]);
+    // The optimizing compiler would cost more processor time than the workload.
+    let command_line = ["java", "-XX:TieredStopAtLevel=1", "-cp", ".:jars/*", "Workload"];
+    check_client("java", Transport::Tcp, &command_line);
 }
 
 #[test]

@@ -18,7 +18,10 @@ use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The time for a workload's first successes. On a busy machine, a JVM needs half a minute to start.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How many lines of each kind count as progress. One could be a late response from before a failure.
 const PROGRESS: [(&str, usize); 5] = [("put", 10), ("get", 10), ("txn", 10), ("event", 20), ("renewed", 2)];
@@ -60,6 +63,7 @@ pub fn revision_of(response: &str) -> i64 {
 }
 
 impl Workload {
+    /// Starts the program, and waits until every kind of request has succeeded several times.
     pub fn start(cluster: &Cluster, command: &mut Command) -> Workload {
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         let mut process = cluster.net.inside(|| command.spawn()).unwrap();
@@ -71,7 +75,7 @@ impl Workload {
                 .map_while(Result::ok)
                 .try_for_each(|line| sender.send(line))
         });
-        Workload {
+        let mut workload = Workload {
             kind: cluster.kind,
             process,
             lines,
@@ -80,7 +84,9 @@ impl Workload {
             events: Vec::new(),
             acknowledged_writes: Vec::new(),
             last_failure: None,
-        }
+        };
+        workload.read_until("the first successes", START_TIMEOUT, Workload::has_progressed);
+        workload
     }
 
     /// Waits until every kind of request has succeeded several times after this call.
@@ -89,16 +95,20 @@ impl Workload {
             self.judge(&line);
         }
         self.line_counts.clear();
-        self.read_until(&format!("progress {situation}"), |workload| {
-            PROGRESS
-                .iter()
-                .all(|(word, needed)| workload.line_counts.get(*word).is_some_and(|count| count >= needed))
-        });
+        self.read_until(&format!("progress {situation}"), BOUND, Workload::has_progressed);
+    }
+
+    fn has_progressed(&self) -> bool {
+        PROGRESS
+            .iter()
+            .all(|(word, needed)| self.line_counts.get(*word).is_some_and(|count| count >= needed))
     }
 
     /// Waits for the event of `revision`, and checks that each write up to it had an event with its key and revision.
     pub fn check_events_up_to(&mut self, revision: i64) {
-        self.read_until("the last event", |workload| workload.watched_revision >= revision);
+        self.read_until("the last event", BOUND, |workload| {
+            workload.watched_revision >= revision
+        });
         for write in self
             .acknowledged_writes
             .iter()
@@ -108,8 +118,8 @@ impl Workload {
         }
     }
 
-    fn read_until(&mut self, what: &str, is_done: impl Fn(&Workload) -> bool) {
-        let deadline = Instant::now() + BOUND;
+    fn read_until(&mut self, what: &str, timeout: Duration, is_done: impl Fn(&Workload) -> bool) {
+        let deadline = Instant::now() + timeout;
         while !is_done(self) {
             let line = match deadline.checked_duration_since(Instant::now()) {
                 Some(remaining) => self.lines.recv_timeout(remaining).ok(),
