@@ -34,6 +34,7 @@ const PLUMBING: &[(&str, &[&str])] = &[
         r"client::conn::http|client::legacy",
         &[
             "base/net/src/client/",
+            "base/net/src/http2/",
             // HTTP/2 to other members and to backends, on connections that `base/net` has opened.
             "kvstore/server/src/",
             "network/ingress/src/",
@@ -121,9 +122,8 @@ fn directories() -> BTreeMap<String, String> {
 fn occurrences(pattern: &str) -> Vec<String> {
     let judges = Regex::new(r"^(bench|fuzz|jepsen|testing)/|/(tests?|fixture|examples|benches|build)(/|\.rs)").unwrap();
     let (pattern, mut all) = (Regex::new(pattern).unwrap(), files(&root(), "rs"));
-    all.retain(|(name, text)| {
-        !judges.is_match(name) && pattern.is_match(text.split("#[cfg(test)]\nmod tests {").next().unwrap())
-    });
+    let test_module = Regex::new(r"#\[cfg\(test\)\]\n(pub )?mod tests \{").unwrap();
+    all.retain(|(name, text)| !judges.is_match(name) && pattern.is_match(test_module.split(text).next().unwrap()));
     all.into_iter().map(|(name, _)| name).collect()
 }
 
@@ -504,6 +504,7 @@ const API_READERS: &[(Trust, &[&str])] = &[
             "components/local_volumes.rs",
             "components/manifests.rs",
             "components/monitoring/",
+            "components/running.rs",
             "operations/convert.rs",
             "operations/join/tokens.rs",
             "operations/objects.rs",

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// The size as trees of the objects that one response is made of. A page ends with the change that exceeds it.
-const PAGE_BYTES_MAX: usize = 8 << 20;
+const PAGE_BYTES_MAX: usize = 4 << 20;
 /// The size as trees of two versions that are still compared. Comparing them takes several copies.
 const COMPARED_BYTES_MAX: usize = 8 << 20;
 /// Entries are ordered by revision and found by time. This allows for the masters' clocks, and for the span of a block.
@@ -340,7 +340,10 @@ impl<'a> Reader<'a> {
             let versions = self.versions(one).await?;
             // Without their content, only the time to compare them counts.
             bytes += versions.size_bytes / if has_content { 1 } else { 16 };
-            list.items.push(change(entry, versions, has_content));
+            // A larger change would never fit into the tenant's share. It has waited for room, and ends the page.
+            let is_charged = versions.size_bytes <= COMPARED_BYTES_MAX;
+            let item = change(entry, versions, has_content);
+            list.items.push(if is_charged { self.view.keep(item)? } else { item });
             if at + 1 < found.len() && (at + 1 == limit || bytes > PAGE_BYTES_MAX) {
                 list.continue_token = format!("{}-{}", entry.revision, entry.time_micros);
                 break;
