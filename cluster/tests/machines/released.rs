@@ -9,6 +9,8 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
+/// The file from which each machine runs the first release. It is the machine's own, because `upgrade --all` replaces it.
+const INSTALLED: &str = "/var/lib/installed/keelson";
 /// `data/make-machines` adds them in this order, which gives them their addresses.
 const NAMES: [&str; 4] = ["a", "b", "c", "worker"];
 
@@ -23,11 +25,11 @@ pub fn cases() -> Vec<Case> {
             data_of_bfd2512a,
         ),
         alone("released: machines of bfd2512a upgrade under load", || {
-            upgrade(&["bfd2512a"])
+            upgrade(&["bfd2512a"], upgrade_all_by_one_command)
         }),
         alone(
             "released: machines of da804d7 upgrade under load, by way of bfd2512a",
-            || upgrade(&["da804d7", "bfd2512a"]),
+            || upgrade(&["da804d7", "bfd2512a"], upgrade_each),
         ),
     ]
 }
@@ -115,17 +117,37 @@ fn binary_of(commit: &str) -> String {
     built.success(commit).trim().to_owned()
 }
 
+fn install(machine: &Machine, binary: &str) {
+    machine.sh(&format!("install -D --strip $(command -v {binary}) {INSTALLED}"));
+}
+
+fn upgrade_each(machines: &[Machine], binary: &str) {
+    for machine in machines {
+        machine.sh_eventually(&format!("{binary} upgrade --check"));
+        machine.sh(&format!("{binary} upgrade"));
+    }
+}
+
+fn upgrade_all_by_one_command(machines: &[Machine], binary: &str) {
+    install(&machines[0], binary);
+    machines[0].sh(&format!("{INSTALLED} upgrade --all"));
+    let checksums = machines.iter().map(|machine| machine.sh(&format!("cksum {INSTALLED}")));
+    assert_eq!(BTreeSet::from_iter(checksums).len(), 1);
+}
+
 /// Starts the first of the releases, and upgrades to each of the others and then to this build.
-fn upgrade(commits: &[&str]) {
+fn upgrade(commits: &[&str], upgrade_machines: fn(&[Machine], &str)) {
     let mut binaries: Vec<String> = commits.iter().copied().map(binary_of).collect();
     binaries.push("keelson".to_owned());
-    let old = &binaries[0];
     let lab = Lab::new();
     let machines = NAMES.map(|name| lab.add(name));
     let [a, b, c, worker] = &machines;
-    a.sh(&format!("{old} up"));
+    machines.iter().for_each(|machine| install(machine, &binaries[0]));
+    a.sh(&format!("{INSTALLED} up"));
     for (machine, flag) in [(b, "--master"), (c, "--master"), (worker, "")] {
-        machine.sh(&a.sh(&format!("{old} token create {flag}")).replacen("keelson", old, 1));
+        machine.sh(&a
+            .sh(&format!("{INSTALLED} token create {flag}"))
+            .replacen("keelson", INSTALLED, 1));
     }
     wait_for_roles(a, &THREE);
     let databases = machines.each_ref().map(|node| Database::start(a, node));
@@ -135,10 +157,7 @@ fn upgrade(commits: &[&str]) {
         let writers = [a, b, c].map(|master| scope.spawn(move || write(master, stop)));
         let upgraded = scope.spawn(|| {
             for binary in &binaries[1..] {
-                for machine in &machines {
-                    machine.sh_eventually(&format!("{binary} upgrade --check"));
-                    machine.sh(&format!("{binary} upgrade"));
-                }
+                upgrade_machines(&machines, binary);
             }
         });
         let upgraded = upgraded.join();
@@ -163,6 +182,12 @@ fn upgrade(commits: &[&str]) {
         machine.sh_eventually(NO_WARNING);
         database.assert_untouched();
     }
+    // Without a new join, the machines obey what is signed, and nothing else.
+    crate::trust::forge_settings(a, worker);
+    let forged = crate::trust::send_command(a, &serde_json::json!({"id": 1001, "action": "keys"}));
+    assert!(forged.contains("not signed"), "{forged}");
+    a.sh_eventually("keelson certificate rotate-ca --keep-old");
+    assert_eq!(worker.sh(&format!("grep -c BEGIN {DATA}/pki/ca.crt")), "2\n");
     // A container that the old release has started gets its time too.
     worker.sh("keelson down");
     assert_eq!(databases[3].log(), "start prestop term clean");

@@ -21,7 +21,7 @@ fn patch(master: &Machine, object: &[&str], patch: Value) {
 }
 
 /// Gives the worker a command, and returns the failure that it reports.
-fn send_command(master: &Machine, command: &Value) -> String {
+pub fn send_command(master: &Machine, command: &Value) -> String {
     let annotations = json!({"keelson.io/order": command.to_string(), "keelson.io/order-outcome": null});
     patch(
         master,
@@ -45,7 +45,8 @@ fn forged_objects() {
     forge_commands(&master, &worker, &rogue);
 }
 
-fn forge_settings(master: &Machine, worker: &Machine) {
+/// Checks that a real change of the settings reaches the worker, and that no forged one does.
+pub fn forge_settings(master: &Machine, worker: &Machine) {
     let config_map = ["configmap", "keelson-cluster", "--namespace=kube-system"];
     let first = master.get(&config_map)["data"].clone();
     master.sh("keelson up --tls-san second.example");
