@@ -321,6 +321,32 @@ fn every_metric_family_charges_the_tenant_that_chooses_its_labels() {
     );
 }
 
+/// The files that refuse or drop something when a bounded queue or pool is full, and why no tenant can fill it for another.
+const QUEUES_WITHOUT_SHARES: &[(&str, &str)] = &[
+    ("apiserver/kinds/src/objects/memory.rs", "only tests use it"),
+    ("apiserver/src/endpoints/console.rs", "its callers have no name yet"),
+    ("apiserver/src/flow_control/mod.rs", "fairness is turned off"),
+    ("apiserver/storage/src/etcd3.rs", "one watch has it"),
+    ("apiserver/storage/src/memory.rs", "only tests use it"),
+    ("apiserver/webhooks/src/endpoint.rs", "one slow webhook has it"),
+    ("base/otlp/src/lib.rs", "traces are a sample"),
+    ("base/stdx/src/log_file.rs", "it only wakes a thread"),
+    ("kubelet/src/server/spdy/session.rs", "one session has it"),
+    ("scheduler/src/scheduler/mod.rs", "the pod stays in its queue"),
+];
+
+#[test]
+fn every_queue_that_drops_items_is_fair_or_has_one_owner() {
+    let mut found = occurrences(r"\.try_(send|acquire|reserve)(_many)?(_owned)?\(");
+    found.retain(|name| !name.starts_with("kvstore/"));
+    found.sort();
+    assert_eq!(
+        found,
+        Vec::from_iter(QUEUES_WITHOUT_SHARES.iter().map(|(name, _)| *name)),
+        "use `keelson_stdx::fair` if tenants share it; otherwise list the file with its reason"
+    );
+}
+
 /// A build that does not name the feature must not know of the bugs.
 #[test]
 fn seeded_bugs_are_asked_for() {

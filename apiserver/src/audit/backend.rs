@@ -4,20 +4,22 @@ use super::event::Event;
 use super::options::{Batching, Delivery, LogOptions, Mode};
 use super::policy::Stage;
 use keelson_metrics::Counter;
+use keelson_stdx::fair::{self, Tenant};
 use keelson_stdx::{LogFile, Retention};
 use keelson_webhooks::client::WebhookClient;
 use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 
 const BUFFER_BYTES_MAX: usize = 256 << 20;
 /// Without truncation, a batch ends at this size.
 const BATCH_BYTES_MAX: usize = 32 << 20;
-/// Batches on their way to a webhook at once. Their bytes count against the buffer until they have arrived.
+/// The batches that are on their way to a webhook at once, and their total size.
 const WEBHOOK_BATCHES_MAX: usize = 256;
+const WEBHOOK_BYTES_MAX: usize = 64 << 20;
 /// How long a request waits for a blocking backend.
 const BLOCK_MAX: Duration = Duration::from_secs(30);
 /// The buffer of the blocking modes. It has room for the last events of all watches at a shutdown.
@@ -81,7 +83,6 @@ struct Entry {
     text: Vec<u8>,
     /// Dropped unsent if the write fails.
     written: oneshot::Sender<()>,
-    _room: OwnedSemaphorePermit,
 }
 
 /// A submitted event.
@@ -102,8 +103,9 @@ impl Receipt {
 pub struct Backend {
     delivery: Delivery,
     is_legacy: bool,
-    buffer: mpsc::Sender<Entry>,
-    room: Arc<Semaphore>,
+    buffer: fair::Sender<Entry>,
+    /// The size that a small event counts as, which limits the number of buffered events.
+    event_bytes_min: usize,
     lost: Arc<Counter>,
 }
 
@@ -113,7 +115,7 @@ impl Backend {
             Mode::Batch(batching) => batching,
             Mode::Blocking | Mode::BlockingStrict => UNBATCHED,
         };
-        let (buffer, entries) = mpsc::channel(batching.buffered_events_max.clamp(1, Semaphore::MAX_PERMITS));
+        let (buffer, entries) = fair::queue(BUFFER_BYTES_MAX);
         let bytes_max = delivery.truncation.map_or(BATCH_BYTES_MAX, |t| t.batch_bytes_max);
         let writer = Writer {
             sink: Arc::new(sink),
@@ -128,7 +130,7 @@ impl Backend {
                 delivery,
                 is_legacy,
                 buffer,
-                room: Arc::new(Semaphore::new(BUFFER_BYTES_MAX)),
+                event_bytes_min: BUFFER_BYTES_MAX / batching.buffered_events_max.max(1),
                 lost,
             },
             writer,
@@ -151,24 +153,18 @@ impl Backend {
             .find(|text| text.len() <= bytes_max)
     }
 
-    /// Buffers the result of [`Backend::encode`], or counts it as lost.
-    pub fn submit(&self, text: Option<Vec<u8>>) -> Receipt {
+    /// Buffers the result of [`Backend::encode`]. If the buffer is full, the tenant with the most events loses some.
+    pub fn submit(&self, tenant: Tenant, text: Option<Vec<u8>>) -> Receipt {
         let (written, receiver) = oneshot::channel();
-        let why = if text.is_some() {
-            "the buffer is full or closed"
-        } else {
-            "the event is too large"
-        };
-        let buffered = text.and_then(|text| {
-            let _room = self
-                .room
-                .clone()
-                .try_acquire_many_owned(text.len().try_into().ok()?)
-                .ok()?;
-            self.buffer.try_send(Entry { text, written, _room }).ok()
-        });
-        if buffered.is_none() {
-            count_lost(&self.lost, 1, why);
+        match text {
+            Some(text) => {
+                let size = text.len().max(self.event_bytes_min);
+                let lost = self.buffer.send(tenant, size, Entry { text, written });
+                if lost > 0 {
+                    count_lost(&self.lost, lost, "the buffer is full or closed");
+                }
+            }
+            None => count_lost(&self.lost, 1, "the event is too large"),
         }
         Receipt {
             mode: self.delivery.mode,
@@ -191,7 +187,7 @@ pub struct Writer {
     sink: Arc<Sink>,
     batching: Batching,
     bytes_max: usize,
-    entries: mpsc::Receiver<Entry>,
+    entries: fair::Receiver<Entry>,
     /// The entry that did not fit into the last batch.
     left_over: Option<Entry>,
     lost: Arc<Counter>,
@@ -200,14 +196,14 @@ pub struct Writer {
 impl Writer {
     /// The next entry. It waits for one at most `wait`, and not at all once the server is closing.
     async fn next(&mut self, wait: Duration, closing: &CancellationToken) -> Option<Entry> {
-        let ready = self.left_over.take().or_else(|| self.entries.try_recv().ok());
+        let ready = self.left_over.take().or_else(|| self.entries.try_receive());
         if ready.is_some() || wait.is_zero() {
             return ready;
         }
         tokio::select! {
-            entry = self.entries.recv() => entry,
+            entry = self.entries.receive() => entry,
             () = tokio::time::sleep(wait) => None,
-            () = closing.cancelled() => self.entries.try_recv().ok(),
+            () = closing.cancelled() => self.entries.try_receive(),
         }
     }
 
@@ -241,6 +237,7 @@ impl Writer {
             1
         };
         let mut writes = tokio::task::JoinSet::new();
+        let bytes_in_flight = Arc::new(Semaphore::new(WEBHOOK_BYTES_MAX));
         loop {
             // Events that arrive during a write share the next one.
             while writes.len() >= writes_max {
@@ -254,7 +251,13 @@ impl Writer {
                 closing.run_until_cancelled(tokio::time::sleep(pause)).await;
             }
             let (sink, lost) = (self.sink.clone(), self.lost.clone());
+            let bytes: usize = batch.iter().map(|entry| entry.text.len()).sum();
+            let permit = bytes_in_flight
+                .clone()
+                .acquire_many_owned(bytes.min(WEBHOOK_BYTES_MAX) as u32)
+                .await;
             writes.spawn(async move {
+                let _until_written = permit;
                 if let Err(why) = sink.write(&batch).await {
                     return count_lost(&lost, batch.len() as u64, &why);
                 }

@@ -53,7 +53,7 @@ pub enum Mode {
     Blocking,
     /// It also fails if RequestReceived cannot be written.
     BlockingStrict,
-    /// It does not wait. Events are lost while the buffer is full.
+    /// It does not wait. While the buffer is full, the tenant with the most events loses some.
     Batch(Batching),
 }
 

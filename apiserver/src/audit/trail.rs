@@ -1,7 +1,7 @@
 //! The stages of one audited request.
 
 use super::Audit;
-use super::backend::Backend;
+use super::backend::Receipt;
 use super::event::Event;
 use super::objects::{decode, object_text};
 use super::policy::{Level, Stage};
@@ -12,6 +12,7 @@ use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::Body;
 use keelson_client::transport::full;
 use keelson_machinery::status::ApiError;
+use keelson_stdx::fair::Tenant;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::sync::Arc;
@@ -49,28 +50,25 @@ impl Trail {
         CURRENT.scope(self.clone(), serve)
     }
 
-    /// The event of a stage for each backend, unless the policy omits it.
-    fn encode(&self, stage: Stage) -> Vec<(&Backend, Option<Vec<u8>>)> {
+    /// Gives the event of a stage to each backend, unless the policy omits it.
+    fn submit(&self, stage: Stage) -> Vec<Receipt> {
         let event = self.event.lock();
         if event.rule.level == Level::None || event.rule.omitted_stages.contains(&stage) {
             return Vec::new();
         }
         self.audit.events.inc();
+        let tenant = Tenant::named(crate::flow_control::heavy::tenant(&event.user.name));
         self.audit
             .backends
             .iter()
-            .map(|backend| (backend, backend.encode(&event, stage)))
+            .map(|backend| backend.submit(tenant, backend.encode(&event, stage)))
             .collect()
     }
 
     /// Returns false if a backend in the mode `blocking-strict` has failed.
     async fn emit(&self, stage: Stage) -> bool {
         // All backends get the event before the first wait, at which the request may be cancelled.
-        let receipts: Vec<_> = self
-            .encode(stage)
-            .into_iter()
-            .map(|(backend, text)| backend.submit(text))
-            .collect();
+        let receipts = self.submit(stage);
         let mut may_proceed = true;
         for receipt in receipts {
             may_proceed &= receipt.may_proceed().await;
@@ -161,8 +159,6 @@ impl Drop for Trail {
             *status =
                 json!({"status": "Failure", "reason": "Timeout", "message": "Connection closed early", "code": 504});
         }
-        for (backend, text) in self.encode(Stage::ResponseComplete) {
-            backend.submit(text);
-        }
+        self.submit(Stage::ResponseComplete);
     }
 }

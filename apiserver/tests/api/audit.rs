@@ -109,6 +109,33 @@ async fn batches_are_retried_truncated_and_flushed_at_shutdown() {
 }
 
 #[tokio::test]
+async fn a_user_who_fills_the_buffer_hides_no_request_of_another() {
+    let hour = Duration::from_secs(3600);
+    let batching = Batching {
+        buffered_events_max: 10,
+        events_max: 1,
+        wait_max: hour,
+        interval: hour,
+        burst: 1,
+    };
+    let (cluster, collector) = with_webhook(Mode::Batch(batching), None).await;
+    let stranger = identity_mocks::bearer(&cluster, &cluster.server, None);
+    for _ in 0..30 {
+        let wrong_token = [("authorization", "Bearer wrong")];
+        stranger.send(Method::GET, PODS, &wrong_token, Vec::new()).await;
+    }
+    cluster.admin().create(CONFIG_MAPS, config_map("a", json!({}))).await;
+    cluster.stop().await;
+    let events = collector.lock().batches.concat();
+    assert_eq!(
+        events.len(),
+        12,
+        "one was sent, one waited for its turn, and ten were buffered"
+    );
+    assert_eq!(events[11]["requestObject"]["metadata"]["name"], "a");
+}
+
+#[tokio::test]
 async fn only_the_strict_mode_refuses_what_it_cannot_record() {
     for (mode, created, read, lost) in [(Mode::Blocking, 201, 200, 2), (Mode::BlockingStrict, 500, 404, 1)] {
         let (c, collector) = with_webhook(mode, None).await;

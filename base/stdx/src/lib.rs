@@ -7,6 +7,7 @@ mod backoff;
 pub mod duration;
 mod errors;
 pub mod failure;
+pub mod fair;
 mod interner;
 mod log_file;
 pub mod log_level;

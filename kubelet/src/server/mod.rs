@@ -28,11 +28,11 @@ use crate::{Error, Options, Result};
 use auth::Auth;
 use keelson_client::transport::BoxError;
 use keelson_net::{Connection, Connections, EverySecond};
+use keelson_stdx::fair::Pool;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
 /// How long requests under way have to end after a stop.
@@ -58,7 +58,7 @@ pub struct State {
     pub auth: Auth,
     pub log_queries: pod_logs::Queries,
     /// Upgraded streams.
-    pub sessions: Arc<Semaphore>,
+    pub sessions: Pool,
     pub tasks: TaskTracker,
 }
 
@@ -91,7 +91,7 @@ impl Listener {
         let stop = agent.stop.clone();
         let state = Arc::new(State {
             auth: Auth::new(agent.client.clone(), &agent.options.node_name, &agent.options.serving),
-            sessions: Arc::new(Semaphore::new(SESSIONS_MAX)),
+            sessions: Pool::new(SESSIONS_MAX),
             log_queries: Default::default(),
             tasks: TaskTracker::new(),
             agent,

@@ -1,5 +1,5 @@
 //! Records Kubernetes Events (v1), aggregating repeats into `count` as client-go's recorder does. Never blocks:
-//! a bounded queue, drained by a task; what does not fit is dropped and counted.
+//! a bounded queue, drained by a task; when it is full, the namespace with the most events loses some.
 mod correlate;
 
 use crate::{Api, Client, Patch, PatchParams, Result};
@@ -7,12 +7,12 @@ use correlate::{Correlator, Outcome, RETENTION};
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use k8s_openapi::jiff::Timestamp;
+use keelson_stdx::fair::{self, Tenant};
 use rand::Rng;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 /// Events that wait to be written.
@@ -26,7 +26,7 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 #[derive(Clone)]
 pub struct EventRecorder {
     source: Arc<EventSource>,
-    queue: mpsc::Sender<Event>,
+    queue: Arc<fair::Sender<Event>>,
     dropped: Arc<AtomicU64>,
 }
 
@@ -34,14 +34,14 @@ impl EventRecorder {
     /// `component` e.g. `kubelet`, `instance` e.g. the node's name (may be empty). Spawns the writing task,
     /// which ends when the last clone is dropped.
     pub fn new(client: Client, component: &str, instance: &str) -> Self {
-        let (queue, waiting) = mpsc::channel(QUEUE_EVENTS_MAX);
+        let (queue, waiting) = fair::queue(QUEUE_EVENTS_MAX);
         tokio::spawn(write(client, waiting));
         EventRecorder {
             source: Arc::new(EventSource {
                 component: Some(component.to_owned()),
                 host: (!instance.is_empty()).then(|| instance.to_owned()),
             }),
-            queue,
+            queue: Arc::new(queue),
             dropped: Arc::default(),
         }
     }
@@ -66,9 +66,11 @@ impl EventRecorder {
             source: Some((*self.source).clone()),
             ..Default::default()
         };
-        if self.queue.try_send(event).is_err() {
-            let dropped = self.dropped.fetch_add(1, Ordering::Relaxed) + 1;
-            tracing::debug!(dropped, reason, "an event was dropped: the queue is full");
+        let tenant = Tenant::named(about.namespace.as_deref().unwrap_or_default());
+        let lost = self.queue.send(tenant, 1, event);
+        if lost > 0 {
+            let dropped = self.dropped.fetch_add(lost, Ordering::Relaxed) + lost;
+            tracing::debug!(dropped, "an event was dropped: the queue is full");
         }
     }
     /// Events that found the queue full.
@@ -95,11 +97,11 @@ fn metadata(about: &ObjectReference, now: Timestamp) -> ObjectMeta {
     }
 }
 
-async fn write(client: Client, mut waiting: mpsc::Receiver<Event>) {
+async fn write(client: Client, mut waiting: fair::Receiver<Event>) {
     let mut correlator = Correlator::default();
     let mut next_sweep = Instant::now() + RETENTION;
     loop {
-        let event = match timeout_at(next_sweep, waiting.recv()).await {
+        let event = match timeout_at(next_sweep, waiting.receive()).await {
             Ok(Some(event)) => event,
             Ok(None) => return,
             Err(_) => {
@@ -234,6 +236,29 @@ mod tests {
         third.fail("connection refused");
         let fourth = fake.next().await;
         assert_eq!(fourth.method, "PATCH", "tried again after a pause");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_namespace_that_fills_the_queue_loses_only_its_own_events() {
+        let fake = Fake::new();
+        let recorder = EventRecorder::new(fake.client(), "kubelet", "n1");
+        let record = |namespace: &str, number: usize| {
+            let about = ObjectReference {
+                namespace: Some(namespace.into()),
+                name: Some(format!("pod-{number}")),
+                ..Default::default()
+            };
+            recorder.event(&about, "Warning", "BackOff", "again".into());
+        };
+        (0..QUEUE_EVENTS_MAX + 10).for_each(|number| record("noisy", number));
+        record("quiet", 0);
+        assert_eq!(recorder.dropped(), 11);
+        for _ in 1..QUEUE_EVENTS_MAX {
+            let request = fake.next().await;
+            let body = request.json();
+            request.answer(201, body);
+        }
+        assert_eq!(fake.next().await.path, "/api/v1/namespaces/quiet/events");
     }
 
     #[tokio::test(start_paused = true)]

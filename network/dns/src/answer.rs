@@ -9,7 +9,7 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use parking_lot::RwLock;
 use rand::seq::SliceRandom;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -132,7 +132,7 @@ impl Resolver {
         let Some((server, zone)) = config.server_for(&request.name) else {
             return failure(ResponseCode::Refused);
         };
-        let mut reply = self.follow_aliases(&config, server, request, tcp).await;
+        let mut reply = self.follow_aliases(&config, server, request, client.ip(), tcp).await;
         if server.loadbalance {
             shuffle_addresses(&mut reply.answers);
         }
@@ -148,8 +148,15 @@ impl Resolver {
 
     /// Follows our own aliases (ExternalName, templates) to the last name, so that clients need not ask twice. The code
     /// is that name's (RFC 6604, 3), except for a Service.
-    async fn follow_aliases(&self, config: &Config, server: &Server, request: &Request, tcp: bool) -> Message {
-        let (mut reply, mut own) = self.resolve(server, request.clone(), tcp).await;
+    async fn follow_aliases(
+        &self,
+        config: &Config,
+        server: &Server,
+        request: &Request,
+        client: IpAddr,
+        tcp: bool,
+    ) -> Message {
+        let (mut reply, mut own) = self.resolve(server, request.clone(), client, tcp).await;
         let (authoritative, first) = (reply.metadata.authoritative, own.clone());
         let mut aliases: Vec<Record> = Vec::new();
         while own.is_some()
@@ -169,6 +176,7 @@ impl Resolver {
                         name: target.0,
                         ..request.clone()
                     },
+                    client,
                     tcp,
                 )
                 .await;
@@ -184,7 +192,13 @@ impl Resolver {
     }
 
     /// The reply of one server block, and, if it is from our own data, the name after the rewrites.
-    async fn resolve(&self, server: &Server, mut request: Request, tcp: bool) -> (Message, Option<Name>) {
+    async fn resolve(
+        &self,
+        server: &Server,
+        mut request: Request,
+        client: IpAddr,
+        tcp: bool,
+    ) -> (Message, Option<Name>) {
         let asked = request.name.clone();
         let mut applied = Vec::new();
         for rule in &server.rewrites {
@@ -203,7 +217,7 @@ impl Resolver {
             .or_else(|| server.kubernetes.as_ref()?.answer(&self.stores, &request));
         let (mut reply, own) = match own {
             Some(reply) => (reply, true),
-            None => (self.forward(server, &request, tcp).await, false),
+            None => (self.forward(server, &request, client, tcp).await, false),
         };
         for record in reply.answers.iter_mut().chain(&mut reply.additionals) {
             if let Some(name) = applied.iter().rev().find_map(|rule| rule.answer(&record.name)) {
@@ -217,7 +231,7 @@ impl Resolver {
         (reply, own.then_some(request.name))
     }
 
-    async fn forward(&self, server: &Server, request: &Request, tcp: bool) -> Message {
+    async fn forward(&self, server: &Server, request: &Request, client: IpAddr, tcp: bool) -> Message {
         if let Some(reply) = server
             .cache
             .as_ref()
@@ -226,7 +240,7 @@ impl Resolver {
             return reply;
         }
         let outcome = match server.forwards.iter().find(|forward| forward.serves(&request.name)) {
-            Some(forward) => forward.answer(&self.resolv_conf, request, tcp).await,
+            Some(forward) => forward.answer(&self.resolv_conf, request, client, tcp).await,
             None => Err("no plugin serves the name".to_owned()),
         };
         let mut reply = outcome.unwrap_or_else(|error| {

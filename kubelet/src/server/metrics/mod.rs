@@ -52,7 +52,7 @@ pub async fn own(state: &State) -> Response<Body> {
     count(
         "keelson_kubelet_streams",
         &[],
-        super::SESSIONS_MAX.saturating_sub(state.sessions.available_permits()),
+        super::SESSIONS_MAX.saturating_sub(state.sessions.free()),
     );
     add_claims(&mut page, state).await;
     add_certificates(&mut page, state);

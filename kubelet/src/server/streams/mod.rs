@@ -23,9 +23,9 @@ use idle::Idle;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::Body;
 use keelson_proto::cri as pb;
+use keelson_stdx::fair::{Permit, Tenant};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 use upgrade::Asked;
 
 /// A stream on which nothing moved for so long is ended (upstream: streamingConnectionIdleTimeout).
@@ -80,17 +80,18 @@ impl Streams {
 struct Session {
     client: OnUpgrade,
     state: Arc<State>,
-    permit: OwnedSemaphorePermit,
+    permit: Permit,
 }
 
 impl Session {
-    fn new(state: &Arc<State>, request: &mut Request<Incoming>) -> Result<Self, Refusal> {
-        let permit = state.sessions.clone().try_acquire_owned();
-        let full = |_| Refusal::new(StatusCode::TOO_MANY_REQUESTS, "too many streams are open on this node");
+    fn new(state: &Arc<State>, pod: &Pod, request: &mut Request<Incoming>) -> Result<Self, Refusal> {
+        let tenant = Tenant::named(pod.metadata.namespace.as_deref().unwrap_or_default());
+        let permit = state.sessions.try_take(tenant, 1);
+        let full = || Refusal::new(StatusCode::TOO_MANY_REQUESTS, "too many streams are open on this node");
         Ok(Session {
             client: hyper::upgrade::on(request),
             state: state.clone(),
-            permit: permit.map_err(full)?,
+            permit: permit.ok_or_else(full)?,
         })
     }
 
@@ -142,13 +143,13 @@ pub async fn remote_command(
     let url = command_url(state, verb, pod, container, query, streams);
     match asked {
         Asked::Runtimes(headers) => {
-            let session = Session::new(state, &mut request)?;
+            let session = Session::new(state, pod, &mut request)?;
             let (answer, runtime) = dial::upgrade(&url.await?, request.method().clone(), headers).await?;
             session.spawn(move |client, idle| relay::copy(client, runtime, idle));
             Ok(answer)
         }
         Asked::WebSocket(accepted) => {
-            let session = Session::new(state, &mut request)?;
+            let session = Session::new(state, pod, &mut request)?;
             let runtime = async {
                 let headers = upgrade::spdy_headers(RUNTIME_COMMAND_PROTOCOL);
                 Ok(dial::upgrade(&url.await?, Method::POST, headers).await?.1)
@@ -239,7 +240,7 @@ pub async fn port_forward(
     let cri = &state.agent.cri;
     let sandbox = target::sandbox(cri, pod).await?;
     let url = cri.port_forward(&sandbox.id, ports).await?;
-    let session = Session::new(state, &mut request)?;
+    let session = Session::new(state, pod, &mut request)?;
     match asked {
         Asked::Runtimes(headers) => {
             let (answer, runtime) = dial::upgrade(&url, request.method().clone(), headers).await?;

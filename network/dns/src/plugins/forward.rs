@@ -5,14 +5,14 @@ use crate::corefile::{Directive, Problem, Zones};
 use crate::upstream::{self, PORT, ResolvConf};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
+use keelson_stdx::fair::{Pool, Tenant};
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
 
 const DEFAULT_IN_FLIGHT_MAX: usize = 512;
 const TARGETS_MAX: usize = 15;
@@ -53,7 +53,7 @@ pub struct Forward {
     policy: Policy,
     force_tcp: bool,
     prefer_udp: bool,
-    in_flight: Semaphore,
+    in_flight: Pool,
     failed: Mutex<HashMap<SocketAddr, Instant>>,
     /// A random name that only the check for loops asks for.
     probe: OnceLock<Name>,
@@ -81,7 +81,7 @@ impl Forward {
             policy: Policy::Random,
             force_tcp: false,
             prefer_udp: false,
-            in_flight: Semaphore::new(DEFAULT_IN_FLIGHT_MAX),
+            in_flight: Pool::new(DEFAULT_IN_FLIGHT_MAX),
             failed: Mutex::default(),
             probe: OnceLock::new(),
             loops: AtomicBool::new(false),
@@ -95,9 +95,9 @@ impl Forward {
                 ["policy", "round_robin"] => this.policy = Policy::RoundRobin(AtomicUsize::new(0)),
                 ["policy", "sequential"] => this.policy = Policy::Sequential,
                 ["max_concurrent", count] => {
-                    this.in_flight = Semaphore::new(match option.parse(count, "a number")? {
-                        0 => Semaphore::MAX_PERMITS,
-                        count => Semaphore::MAX_PERMITS.min(count),
+                    this.in_flight = Pool::new(match option.parse(count, "a number")? {
+                        0 => usize::MAX,
+                        count => count,
                     });
                 }
                 _ => return Err(option.unsupported(OPTIONS)),
@@ -112,16 +112,22 @@ impl Forward {
     }
 
     /// The first reply of any server, or why there is none. `tcp` is how the client asked.
-    pub async fn answer(&self, node: &ResolvConf, request: &Request, tcp: bool) -> Result<Message, String> {
+    pub async fn answer(
+        &self,
+        node: &ResolvConf,
+        request: &Request,
+        client: IpAddr,
+        tcp: bool,
+    ) -> Result<Message, String> {
         if self.probe.get() == Some(&request.name) {
             self.loops.store(true, Relaxed);
         }
         if self.loops.load(Relaxed) {
             return Err("forwarding loop".to_owned());
         }
-        match self.in_flight.try_acquire() {
-            Ok(_permit) => self.ask(node, request, tcp).await,
-            Err(_) => Ok(failure(ResponseCode::Refused)),
+        match self.in_flight.try_take(Tenant::named(client), 1) {
+            Some(_permit) => self.ask(node, request, tcp).await,
+            None => Ok(failure(ResponseCode::Refused)),
         }
     }
 

@@ -157,3 +157,30 @@ fn the_series_of_a_zone_go_with_its_server_block() {
         assert!(has_series("kept.test").await);
     });
 }
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
+fn a_client_whose_queries_hang_leaves_room_for_another() {
+    with_server(async |served| {
+        let silent_upstream = UdpSocket::bind("127.0.0.4:53").await.unwrap();
+        let corefile = "test {\n forward . 127.0.0.4 {\n max_concurrent 16\n }\n}";
+        configure(&served, "coredns", json!({"Corefile": corefile}));
+        served.expect(&[("other. A", "Refused")]).await;
+        let send_from = async |socket: &UdpSocket, name| {
+            let query = query(name, RecordType::A).to_vec().unwrap();
+            socket.send_to(&query, served.address).await.unwrap();
+        };
+        let receive = async |socket: &UdpSocket| {
+            let mut buffer = [0; 512];
+            let received = tokio::time::timeout(PATIENCE, socket.recv(&mut buffer)).await;
+            Message::from_vec(&buffer[..received.unwrap().unwrap()]).unwrap()
+        };
+        let greedy = UdpSocket::bind("127.0.0.5:0").await.unwrap();
+        for _ in 0..20 {
+            send_from(&greedy, "greedy.test.").await;
+        }
+        assert_eq!(receive(&greedy).await.metadata.response_code, ResponseCode::Refused);
+        send_from(&UdpSocket::bind("127.0.0.6:0").await.unwrap(), "modest.test.").await;
+        while receive(&silent_upstream).await.queries[0].name().to_ascii() != "modest.test." {}
+    });
+}

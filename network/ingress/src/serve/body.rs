@@ -4,17 +4,17 @@ use super::limiter::Slot;
 use super::mirror::{Copied, Tap};
 use super::pool::Lease;
 use super::{BoxError, Peer};
-use crate::routing::rule::Timeouts;
+use crate::routing::rule::{Rule, Timeouts};
 use bytes::Bytes;
 use http::{Response, StatusCode, Version};
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
+use keelson_stdx::fair::{Permit, Tenant};
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
 pub(super) type Polled = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
@@ -27,18 +27,25 @@ pub(super) struct Exchange {
     deadline: Mutex<Instant>,
     end: Instant,
     pub peer: Arc<Peer>,
-    _in_flight: (OwnedSemaphorePermit, Option<Slot>),
+    /// The namespace of the rule, which is charged for the request.
+    pub tenant: Tenant,
+    _in_flight: (Permit, Option<Slot>),
 }
 
 impl Exchange {
-    /// Fails if too many requests are in flight.
-    pub fn begin(peer: &Arc<Peer>, timeouts: Timeouts, slot: Option<Slot>) -> Result<Arc<Exchange>, StatusCode> {
+    /// Fails if too many requests are in flight, on the node or for the namespace of `rule`.
+    pub fn begin(
+        peer: &Arc<Peer>,
+        rule: &Rule,
+        timeouts: Timeouts,
+        slot: Option<Slot>,
+    ) -> Result<Arc<Exchange>, StatusCode> {
+        let tenant = Tenant::named(&rule.origin.namespace);
         let permit = peer
             .proxy
             .requests
-            .clone()
-            .try_acquire_owned()
-            .map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
+            .try_take(tenant, 1)
+            .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
         let end = Instant::now() + timeouts.total;
         Ok(Arc::new(Exchange {
             timeouts,
@@ -46,6 +53,7 @@ impl Exchange {
             deadline: Mutex::new(end),
             end,
             peer: peer.clone(),
+            tenant,
             _in_flight: (permit, slot),
         }))
     }
@@ -133,7 +141,7 @@ impl Body for Upload {
             Ok(frame)
         });
         if let Ok(frame) = frame.as_ref().map(Result::as_ref).transpose() {
-            taps.retain(|tap| tap.feed(&exchange.peer.proxy.mirrors, frame, ended).is_some());
+            taps.retain(|tap| tap.feed(exchange, frame, ended).is_some());
         }
         Poll::Ready(frame)
     }

@@ -94,7 +94,12 @@ async fn send(
     }
     headers.insert(headers::HOPS, headers::next_hop(&head.headers)?);
     request.check_expansions()?;
-    let exchange = Exchange::begin(request.peer, request.route.rule.filters.timeouts, None)?;
+    let exchange = Exchange::begin(
+        request.peer,
+        &request.route.rule,
+        request.route.rule.filters.timeouts,
+        None,
+    )?;
     let (response, body) = Target::new(&backend)
         .fetch(own, exchange.upload(None))
         .await?

@@ -41,7 +41,12 @@ pub(super) async fn forward(
         .filter(|_| !target.link.protocol.http2);
     let upgrade = upgrade.and_then(|client| Some((client, headers::upgrade(&head.headers)?)));
     prepare(request, &mut head, admission)?;
-    let exchange = Exchange::begin(request.peer, filters.timeouts, admission.slot.take())?;
+    let exchange = Exchange::begin(
+        request.peer,
+        &request.route.rule,
+        filters.timeouts,
+        admission.slot.take(),
+    )?;
     let mut upload = exchange.upload(Some(body));
     upload.bytes_left = bytes_left;
     for mirror in &filters.mirrors {

@@ -10,28 +10,27 @@ use bytes::Bytes;
 use http::header;
 use http::request::Parts;
 use http_body::{Body, Frame, SizeHint};
-use std::sync::Arc;
+use keelson_stdx::fair::{Permit, Pool};
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// What a waiting frame costs beside its data, in bytes.
 const FRAME_BYTES: usize = 256;
 
 /// A frame and its share of [`MIRROR_BYTES_MAX`], which bounds the channels. `None` ends the body.
-type Message = Option<(Frame<Bytes>, OwnedSemaphorePermit)>;
+type Message = Option<(Frame<Bytes>, Permit)>;
 
 /// What the copies in flight may take.
 pub struct Room {
-    requests: Arc<Semaphore>,
-    bytes: Arc<Semaphore>,
+    requests: Pool,
+    bytes: Pool,
 }
 
 impl Default for Room {
     fn default() -> Room {
         Room {
-            requests: Arc::new(Semaphore::new(MIRRORS_MAX)),
-            bytes: Arc::new(Semaphore::new(MIRROR_BYTES_MAX)),
+            requests: Pool::new(MIRRORS_MAX),
+            bytes: Pool::new(MIRROR_BYTES_MAX),
         }
     }
 }
@@ -41,10 +40,10 @@ pub(super) struct Tap(UnboundedSender<Message>);
 
 impl Tap {
     /// Returns `None` if the copy is given up.
-    pub fn feed(&self, room: &Room, frame: Option<&Frame<Bytes>>, is_last: bool) -> Option<()> {
+    pub fn feed(&self, exchange: &Exchange, frame: Option<&Frame<Bytes>>, is_last: bool) -> Option<()> {
         if let Some(frame) = frame {
             let bytes = frame.data_ref().map_or(0, Bytes::len) + FRAME_BYTES;
-            let permit = room.bytes.clone().try_acquire_many_owned(bytes.try_into().ok()?).ok()?;
+            let permit = exchange.peer.proxy.mirrors.bytes.try_take(exchange.tenant, bytes)?;
             let copy = match frame.data_ref() {
                 // A clone would keep the connection's whole buffer alive.
                 Some(data) => Frame::data(Bytes::copy_from_slice(data)),
@@ -76,7 +75,12 @@ pub(super) fn start(mirror: &Mirror, request: &Routed, head: &Parts, upload: &mu
     if rand::random::<f64>() >= mirror.share {
         return None;
     }
-    let permit = request.peer.proxy.mirrors.requests.clone().try_acquire_owned().ok()?;
+    let permit = request
+        .peer
+        .proxy
+        .mirrors
+        .requests
+        .try_take(upload.exchange.tenant, 1)?;
     let mut own = head.clone();
     own.headers
         .insert(headers::HOPS, headers::next_hop(&head.headers).ok()?);
@@ -91,7 +95,7 @@ pub(super) fn start(mirror: &Mirror, request: &Routed, head: &Parts, upload: &mu
         }
     };
     request.check_expansions().ok()?;
-    let mut copy = Exchange::begin(request.peer, upload.exchange.timeouts, None)
+    let mut copy = Exchange::begin(request.peer, &request.route.rule, upload.exchange.timeouts, None)
         .ok()?
         .upload(None);
     if !mirror.with_body {

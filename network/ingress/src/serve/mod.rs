@@ -35,6 +35,7 @@ use hyper_util::rt::TokioIo;
 use keelson_net::http2::ServerLimits;
 use keelson_net::tls::HANDSHAKE_TIMEOUT;
 use keelson_net::{Connections, ThreadPool};
+use keelson_stdx::fair;
 use rustix::net::sockopt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -43,7 +44,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -88,7 +88,7 @@ pub struct Proxy {
     decisions: external_auth::Cache,
     mirrors: mirror::Room,
     connections: Connections,
-    requests: Arc<Semaphore>,
+    requests: fair::Pool,
     tls: tls::Acceptor,
 }
 
@@ -138,7 +138,7 @@ impl Proxy {
             decisions: Default::default(),
             mirrors: Default::default(),
             connections,
-            requests: Arc::new(Semaphore::new(limit)),
+            requests: fair::Pool::new(limit),
             tls: tls::Acceptor {
                 policy: options.tls.clone(),
                 fallback: Default::default(),

@@ -10,13 +10,14 @@ use crate::routing::rule::{Origin, Rule};
 use http::request::Parts;
 use http::{HeaderValue, Response, header};
 use keelson_metrics::{Counter, Exponential, Family, Histogram, Owner, Registry};
+use keelson_stdx::fair::{self, Tenant};
 use keelson_stdx::{LogFile, Rotation};
 use parking_lot::RwLock;
 use std::collections::HashSet;
 use std::hash::BuildHasher;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use tokio::net::TcpListener;
 
@@ -46,7 +47,7 @@ pub struct Observer {
     served: RwLock<ServedOrigins>,
     path: PathBuf,
     /// To the thread that writes the log. It starts with the first line.
-    lines: OnceLock<mpsc::SyncSender<String>>,
+    lines: OnceLock<fair::Sender<String>>,
 }
 
 impl Observer {
@@ -80,22 +81,21 @@ impl Observer {
         }
     }
 
-    fn log(&self, line: String) {
-        if self.lines.get_or_init(|| self.start_writer()).try_send(line).is_err() {
-            self.dropped.inc();
-        }
+    fn log(&self, namespace: &str, line: String) {
+        let lines = self.lines.get_or_init(|| self.start_writer());
+        self.dropped.add(lines.send(Tenant::named(namespace), 1, line));
     }
 
-    fn start_writer(&self) -> mpsc::SyncSender<String> {
-        let (sender, lines) = mpsc::sync_channel::<String>(LOG_LINES_WAITING_MAX);
+    fn start_writer(&self) -> fair::Sender<String> {
+        let (sender, mut lines) = fair::queue::<String>(LOG_LINES_WAITING_MAX);
         let (mut file, dropped) = (
             LogFile::new(self.path.clone(), ACCESS_LOG_BYTES_MAX, Rotation::KeepOne),
             self.dropped.clone(),
         );
         let write = move || {
             let mut is_failing = false;
-            for mut batch in &lines {
-                batch.extend(lines.try_iter().take(LOG_LINES_WAITING_MAX));
+            while let Some(mut batch) = futures::executor::block_on(lines.receive()) {
+                batch.extend(std::iter::from_fn(|| lines.try_receive()).take(LOG_LINES_WAITING_MAX));
                 let written = file.append(batch.as_bytes());
                 if let Err(error) = &written {
                     dropped.add(batch.lines().count() as u64);
@@ -293,9 +293,9 @@ impl Drop for Record {
             let upstream = self.endpoint.map_or("- - - -".into(), |address| {
                 format!("{address} {sent} {seconds:.3} {status}")
             });
-            observer.log(format!(
-                "{request} {status} {sent} {agent} {received} {seconds:.3} [{backend}] [] {upstream} {id}\n"
-            ));
+            let line =
+                format!("{request} {status} {sent} {agent} {received} {seconds:.3} [{backend}] [] {upstream} {id}\n");
+            observer.log(namespace, line);
         }
     }
 }

@@ -103,7 +103,12 @@ async fn error_page(backend: &Backend, request: &Routed<'_>, head: &Parts, statu
     own.headers.remove(header::AUTHORIZATION);
     own.headers.insert(headers::HOPS, headers::next_hop(&head.headers)?);
     describe_error(&mut own.headers, request, status);
-    let exchange = Exchange::begin(request.peer, request.route.rule.filters.timeouts, None)?;
+    let exchange = Exchange::begin(
+        request.peer,
+        &request.route.rule,
+        request.route.rule.filters.timeouts,
+        None,
+    )?;
     Target::new(backend).fetch(own, exchange.upload(None)).await
 }
 

@@ -127,7 +127,7 @@ pub(super) async fn relay(
         read: SILENCE,
         ..rule.filters.timeouts
     };
-    let exchange = Exchange::begin(&peer, timeouts, slot).map_err(refused)?;
+    let exchange = Exchange::begin(&peer, &rule, timeouts, slot).map_err(refused)?;
     let backend = target
         .connect(&exchange)
         .await
