@@ -4,11 +4,13 @@
 //! published ones, if they are signed. Control-plane nodes take turns, under the Lease of upgrades, and every node keeps its sockets.
 
 use super::{Context, Exit};
+use crate::host::api::NODES;
 use crate::operations::cluster_settings::{NAME, may_replace, publish, verify};
 use crate::operations::upgrade::order;
 use crate::state::{ClusterSettings, State};
-use k8s_openapi::api::core::v1::ConfigMap;
-use keelson_client::{Api, Informer, ListParams};
+use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
+use keelson_client::{Api, Client, Event, EventRecorder, Informer, ListParams, untyped};
+use keelson_machinery::tree::{items, text};
 use keelson_stdx::failure::Result;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -52,6 +54,25 @@ fn with_own_sans(mut facts: ClusterSettings, state: &State) -> ClusterSettings {
     facts
 }
 
+async fn has_other_nodes(client: &Client) -> Result<bool> {
+    let nodes = untyped::get(client, &format!("{NODES}?limit=2")).await?;
+    Ok(items(&nodes["items"]).len() > 1)
+}
+
+/// Tells whoever has edited or deleted the ConfigMap why it is back.
+fn report_repair(events: &EventRecorder) {
+    let config_map = ObjectReference {
+        api_version: Some("v1".into()),
+        kind: Some("ConfigMap".into()),
+        namespace: Some("kube-system".into()),
+        name: Some(NAME.into()),
+        ..Default::default()
+    };
+    let message = "The settings were missing or not signed, and were written again. To change them, run `keelson up` with \
+                   the setting on a control-plane node";
+    events.event(&config_map, "Warning", "SettingsRestored", message.into());
+}
+
 async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
     let stop = CancellationToken::new();
     let _informer = stop.clone().drop_guard();
@@ -63,12 +84,22 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
     let maps = Informer::new(api, ListParams::fields(format!("metadata.name={NAME}"))).run(stop);
     let (sender, mut published) = watch::channel(Value::Null);
     maps.on_event(move |event| {
-        sender.send_replace(json!(event.object().data));
+        sender.send_replace(match event {
+            Event::Deleted(_) => Value::Null,
+            _ => json!(event.object().data),
+        });
     });
+    maps.wait_synced().await;
+    // The ConfigMap may have been deleted while this process restarted with new settings.
+    if ctx.state.is_master() && maps.store().is_empty() && has_other_nodes(&client).await? {
+        published.mark_changed();
+    }
+    let events = EventRecorder::new(client.clone(), "keelson", &ctx.state.node_name);
     let own = &ctx.state.cluster;
     while published.changed().await.is_ok() {
         let data = published.borrow_and_update().clone();
         let signed = ctx.keys.read_ca().and_then(|ca| verify(&ca, &data));
+        let is_edited = signed.is_err() && serde_json::from_str(text(&data["facts"])).ok().as_ref() != Some(own);
         let why = signed
             .as_ref()
             .err()
@@ -101,6 +132,8 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
                     tracing::warn!(%error, "publish the cluster's settings");
                     published.mark_changed();
                     tokio::time::sleep(REPAIR_RETRY).await;
+                } else if is_edited {
+                    report_repair(&events);
                 }
                 tokio::time::sleep(REPAIR_PAUSE).await;
             }

@@ -5,11 +5,9 @@
 
 use super::rollout::Rollout;
 use super::rollout::command::Action;
-use crate::host::api::NODES;
 use crate::state::pki::keyring::{self, Keyring, Rotation};
 use crate::state::pki::signature::digest;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use keelson_client::untyped;
 use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
 use serde_json::Value;
@@ -77,18 +75,12 @@ impl KeyRotation {
         let is_new = matches!(self.keyring.rotation, None | Some(Rotation::Done { .. }));
         self.rollout.skipped_nodes = self.keyring.nodes_without_renewal();
         let is_signing = matches!(self.keyring.rotation, Some(Rotation::Signing { .. }));
-        for name in skipped_nodes {
-            if self.rollout.skipped_nodes.insert(name.clone()) && is_signing {
-                println!(
-                    "warning: node {name:?} may have a certificate of the new CA already; to shut it out, rotate once more"
-                );
-            }
-            if untyped::get(&self.rollout.client()?, &format!("{NODES}/{name}"))
-                .await?
-                .is_null()
-            {
-                println!("warning: there is no Node {name:?}; a machine with a certificate of that name is left out");
-            }
+        let earlier = self.rollout.skipped_nodes.clone();
+        self.rollout.skip(skipped_nodes).await?;
+        for name in self.rollout.skipped_nodes.difference(&earlier).filter(|_| is_signing) {
+            println!(
+                "warning: node {name:?} may have a certificate of the new CA already; to shut it out, rotate once more"
+            );
         }
         let machines = self.rollout.machines(true).await?;
         if is_new

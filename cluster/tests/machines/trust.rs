@@ -43,6 +43,7 @@ fn forged_objects() {
     forge_settings(&master, &worker);
     forge_roster(&master);
     forge_commands(&master, &worker, &rogue);
+    return_after_being_shut_out(&master, &rogue);
 }
 
 /// Checks that a real change of the settings reaches the worker, and that no forged one does.
@@ -72,6 +73,11 @@ pub fn forge_settings(master: &Machine, worker: &Machine) {
             second.as_str().unwrap()
         ));
     }
+    master.kubectl(&[&["delete"], &config_map[..]].concat());
+    master.sh_eventually(&format!(
+        "kubectl get {}; kubectl -n kube-system get events | grep SettingsRestored",
+        config_map.join(" ")
+    ));
     worker.sh_eventually("keelson logs | grep 'ignoring ConfigMap'");
     assert_eq!(states(), before);
 }
@@ -118,6 +124,9 @@ fn forge_commands(master: &Machine, worker: &Machine, rogue: &Machine) {
     master.sh("kubectl annotate node rogue keelson.io/commit-");
     master.refuses("keelson certificate rotate-ca", "`--skip-node rogue` leaves it out");
     master.refuses("keelson certificate rotate-ca --skip-node master", "cannot be left out");
+    for command in ["certificate rotate-ca", "upgrade --all"] {
+        master.refuses(&format!("keelson {command} --skip-node rouge"), "no Node \"rouge\"");
+    }
     master.sh("keelson certificate rotate-ca --keep-old --skip-node rogue");
     let request = "-f - --dry-run=server --validate=false --as system:node:rogue --as-group system:nodes";
     master.sh("openssl req -new -newkey ed25519 -nodes -keyout /dev/null -subj /O=system:nodes/CN=system:node:rogue >/run/csr");
@@ -157,6 +166,15 @@ fn forge_commands(master: &Machine, worker: &Machine, rogue: &Machine) {
     // The worker remembers the id of the last one, and would not respond to it.
     assert!(send_command(master, &commands[1]).contains("outdated"));
     assert!(send_command(master, &commands[0]).contains("outdated"));
+}
+
+/// Checks that a new join line admits the worker again, with certificates that work in both directions.
+fn return_after_being_shut_out(master: &Machine, rogue: &Machine) {
+    let read_ca = format!("cat {DATA}/pki/ca.crt");
+    rogue.join(master, &[]);
+    assert_eq!(rogue.sh(&read_ca), master.sh(&read_ca));
+    master.sh_eventually("kubectl get --raw /api/v1/nodes/rogue/proxy/healthz");
+    master.sh("keelson certificate rotate-ca --keep-old");
 }
 
 fn secrets() {

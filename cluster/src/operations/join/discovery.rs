@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 pub const CLUSTER_INFO: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
-const TIMEOUT: Duration = Duration::from_secs(15);
+pub const TIMEOUT: Duration = Duration::from_secs(15);
 const RESPONSE_BYTES_MAX: usize = 2 << 20;
 const NEW_TOKEN: &str = "run `keelson token create` on a master";
 

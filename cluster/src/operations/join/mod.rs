@@ -116,7 +116,7 @@ fn report(layout: &Layout, state: &State, began: std::time::Instant) {
 
 /// Fails unless the data directory, which has no state file, can be used for a new node. Volumes and other files are
 /// kept.
-fn check_data_directory(layout: &Layout, token: &Token) -> Result<()> {
+async fn check_data_directory(layout: &Layout, address: &str, token: &Token) -> Result<()> {
     if lock::holder(layout)?.is_some() || !crate::host::containerd::shims(layout).is_empty() {
         let file = layout.state_file();
         return Err(Failure::new(format!(
@@ -132,7 +132,7 @@ fn check_data_directory(layout: &Layout, token: &Token) -> Result<()> {
         )));
     }
     if survey::has_run(layout) {
-        repair::check_cluster(layout, None, token)?;
+        repair::check_cluster(layout, None, address, token).await?;
     }
     data_directory::check_new(layout)
 }
@@ -151,7 +151,7 @@ async fn prepare<'a>(
             "`role` does not fit the token: that of `keelson token create --master` is for masters, and no other",
         ));
     }
-    check_data_directory(layout, token)?;
+    check_data_directory(layout, address, token).await?;
     let cluster = discovery::discover(address, token).await?;
     let shared = match &token.key {
         Some(key) => Some(Shared::fetch(&cluster.client, &token.id, key).await?),

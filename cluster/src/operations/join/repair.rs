@@ -3,7 +3,7 @@
 //! It replaces what is lost, in place: certificates, the Node, and a control-plane node's keys and datastore member. It
 //! deletes nothing, and ends containers only if the node gets other pod ranges.
 
-use super::discovery::VerifiedCluster;
+use super::discovery::{self, VerifiedCluster};
 use super::{checks, enroll};
 use crate::host::api::{self, NODES};
 use crate::host::control;
@@ -16,20 +16,45 @@ use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use crate::state::token::{self, Token};
 use crate::state::{State, control_plane};
+use keelson_client::config::Source;
 use keelson_client::untyped;
+use keelson_pki::Certificate;
 use keelson_print::println;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
 
+/// Returns whether the cluster at `address` has replaced the CA that this machine has. Its API server then still sends
+/// a chain that leads to that CA.
+async fn has_replaced_own_ca(layout: &Layout, address: &str) -> bool {
+    let mut config = keelson_client::Config::new("");
+    config.ca = Some(Source::File(Pki::of(layout).ca()));
+    let Ok(client) = api::client_of(address, &config) else {
+        return false;
+    };
+    let response = tokio::time::timeout(discovery::TIMEOUT, untyped::get(&client, discovery::CLUSTER_INFO)).await;
+    matches!(response, Ok(Ok(_)))
+}
+
+/// Returns whether a worker's kubelet has a serving certificate that none of the cluster's CAs has signed.
+fn serves_with_replaced_ca(layout: &Layout, state: &State, ca_pem: &[u8]) -> bool {
+    let authorities = Certificate::all_from_pem(ca_pem).unwrap_or_default();
+    let serving = Certificate::read(&node_credentials::serving(layout, state).path());
+    !state.is_master() && serving.is_ok_and(|leaf| !authorities.iter().any(|signer| leaf.is_signed_by(signer)))
+}
+
 /// Fails if the machine's CA belongs to another cluster. A CA that cannot be read proves nothing.
-pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> Result<()> {
+pub async fn check_cluster(layout: &Layout, state: Option<&State>, address: &str, token: &Token) -> Result<()> {
     let ca = Pki::of(layout).ca();
-    let pin = keelson_pki::Certificate::read(&ca)
+    let pin = Certificate::read(&ca)
         .map_err(Failure::new)
         .and_then(|_| token::pin(&std::fs::read(&ca).unwrap_or_default()));
     let is_alone = state.is_some_and(State::is_master) && !control_plane::has_record(layout);
     if pin.map_or(!is_alone, |pin| pin == token.pin) {
+        return Ok(());
+    }
+    // A rotation can leave out a worker, but no control-plane node.
+    if token.key.is_none() && has_replaced_own_ca(layout, address).await {
         return Ok(());
     }
     let command = if state.is_some_and(|state| state.joined.is_some()) {
@@ -45,7 +70,7 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
 
 /// Repairs the machine, and returns its state when the node is Ready.
 pub(super) fn run(layout: &Layout, known: &State, address: &str, token: &Token, config: &Config) -> Result<State> {
-    check_cluster(layout, Some(known), token)?;
+    api::block_on(check_cluster(layout, Some(known), address, token))?;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
     if known.is_master() && token.key.is_none() {
@@ -59,7 +84,7 @@ pub(super) fn run(layout: &Layout, known: &State, address: &str, token: &Token, 
             "this machine is a worker of that cluster: run `keelson leave` before it joins as a master",
         ));
     }
-    let cluster = api::block_on(super::discovery::discover(address, token))?;
+    let cluster = api::block_on(discovery::discover(address, token))?;
     if known.is_master()
         && cluster
             .peers
@@ -88,7 +113,11 @@ pub(super) fn run(layout: &Layout, known: &State, address: &str, token: &Token, 
             .iter()
             .all(|name| Pki::of(layout).check_shared(name).is_ok())
     };
-    let works = is_ready && is_whole && !node.is_null() && (!state.is_master() || has_all_keys());
+    let works = is_ready
+        && is_whole
+        && !node.is_null()
+        && (!state.is_master() || has_all_keys())
+        && !serves_with_replaced_ca(layout, &state, &cluster.ca);
     if works && state == *known {
         return Ok(state);
     }
@@ -164,7 +193,7 @@ impl Repair<'_> {
             layout, address, token, ..
         } = *self;
         // The connections of the first discovery have ended with its runtime.
-        let client = super::discovery::discover(address, token).await?.client;
+        let client = discovery::discover(address, token).await?.client;
         let shared = match &token.key {
             Some(key) => Some(Shared::fetch(&client, &token.id, key).await?),
             None => None,
@@ -179,6 +208,9 @@ impl Repair<'_> {
         if lacks_node {
             println!("  registering node {:?} at {}", state.node_name, state.node_ip());
             enroll::create_node(&node, layout, state).await?;
+        }
+        if serves_with_replaced_ca(layout, state, &self.cluster.ca) {
+            enroll::serving_certificate(&node, layout, state).await?;
         }
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         match &shared {

@@ -13,6 +13,7 @@ use command::{
 use keelson_client::untyped::{self, Pages};
 use keelson_client::{Client, ListParams, await_condition};
 use keelson_machinery::meta;
+use keelson_machinery::well_known::{REMOVED_NAMESPACE, removed_node_record};
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
@@ -66,6 +67,30 @@ impl Rollout {
     /// Returns a new client, because a command may have replaced the certificates of the last one.
     pub fn client(&self) -> Result<Client> {
         api::local_client(&self.layout, &self.state)
+    }
+
+    /// Leaves workers out of the rollout. It fails for an unknown name, because a typing error must not read as if the
+    /// worker was left out.
+    pub async fn skip(&mut self, names: &[String]) -> Result<()> {
+        let client = self.client()?;
+        for name in names {
+            let node_path = format!("{NODES}/{}", untyped::escape(name));
+            let record_path = format!(
+                "/api/v1/namespaces/{REMOVED_NAMESPACE}/configmaps/{}",
+                untyped::escape(&removed_node_record(name))
+            );
+            let is_known = self.skipped_nodes.contains(name)
+                || untyped::get(&client, &node_path).await?["metadata"]["name"] == **name
+                || !untyped::get(&client, &record_path).await?.is_null();
+            if !is_known {
+                return Err(Failure::new(format!(
+                    "--skip-node: there is no Node {name:?}: see `kubectl get nodes`. If its Node was deleted, create an \
+                     empty Node of that name first"
+                )));
+            }
+            self.skipped_nodes.insert(name.clone());
+        }
+        Ok(())
     }
 
     /// Lists the control-plane nodes and, with `with_workers`, the workers. Fails unless all can take a command now.

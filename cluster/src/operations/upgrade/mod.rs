@@ -40,7 +40,7 @@ pub fn socket(layout: &Layout) -> PathBuf {
 /// Upgrades all machines, and returns when their nodes are Ready again. With `check_only`, nothing is changed.
 pub fn all_machines(layout: &Layout, check_only: bool, skipped_nodes: &[String]) -> Result<()> {
     let mut rollout = Rollout::open(&layout.name)?;
-    rollout.skipped_nodes.extend(skipped_nodes.iter().cloned());
+    block_on(rollout.skip(skipped_nodes))?;
     let machines = block_on(rollout.machines(true))?;
     let state = &rollout.state;
     machines
@@ -62,8 +62,13 @@ pub fn all_machines(layout: &Layout, check_only: bool, skipped_nodes: &[String])
             "{error}. The machines after it are unchanged; the same command goes on from here"
         ))
     })?;
-    let other = if skipped_nodes.is_empty() { "" } else { " other" };
-    println!("all {}{other} machines run Keelson {}", names.len(), version::own()?);
+    let version = version::own()?;
+    if rollout.skipped_nodes.is_empty() {
+        println!("all {} machines run Keelson {version}", names.len());
+    } else {
+        let skipped = Vec::from_iter(rollout.skipped_nodes).join(", ");
+        println!("all machines except {skipped} run Keelson {version}");
+    }
     Ok(())
 }
 
