@@ -27,7 +27,7 @@ const CONDITIONS: [(&str, &str); 3] = [
     ),
     (
         "DatastoreSnapshotFailed",
-        "The last scheduled snapshot has failed; run `keelson status` on the node",
+        "The last scheduled snapshot was not saved or not uploaded; run `keelson status` on the node",
     ),
 ];
 
@@ -37,8 +37,7 @@ pub async fn publish(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
     let mut published = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let has_failed_snapshot =
-            ctx.state.snapshots.interval().is_some() && backup::last_failure(&ctx.layout).is_some();
+        let has_failed_snapshot = backup::has_failed(&ctx.layout, &ctx.state);
         let is_repaired = !kv.is_repairing() && !store::kept_by_repairs(&ctx.layout).is_empty();
         let present = [is_repaired, kv.damage().is_some(), has_failed_snapshot];
         if published != Some(present) {

@@ -446,6 +446,9 @@ fn change(entry: &Entry, versions: Versions, has_content: bool) -> Value {
     });
     let mut change = item(&entry.namespace, &name(entry), fields);
     meta::set(&mut change, "creationTimestamp", time::format(at));
+    if entry.is_erased {
+        change["erased"] = true.into();
+    }
     if has_content {
         change["diff"] = if is_compared {
             differences::unified(&before, &after)

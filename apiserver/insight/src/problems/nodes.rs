@@ -158,7 +158,7 @@ impl Survey<'_> {
                     continue;
                 }
                 "DatastoreSnapshotFailed" => {
-                    let what = "has failed to save its last snapshot of the datastore";
+                    let what = "has failed to save or upload its last snapshot of the datastore";
                     self.add(
                         subject
                             .warning("DatastoreSnapshotFailed", what, SEE_STATUS)

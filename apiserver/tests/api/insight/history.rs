@@ -305,6 +305,7 @@ async fn an_erasure_removes_the_content_of_one_object_and_needs_its_own_right() 
         rows(&owner, "changes?name=other&content=true", "/after/data/a").await,
         ["harmless"]
     );
+    assert_eq!(owner.get(&leak).await.ok()["items"][0]["erased"], true);
     assert_eq!(owner.delete(&leak).await.ok()["erased"], 0);
     admin.delete(&format!("{ROOT}/changes?kind=cm")).await.ok();
     assert_eq!(stored().await, [false, false]);

@@ -64,7 +64,11 @@ pub async fn run(args: &HistoryArgs) -> Result<()> {
         [args.from, args.to].map(|revision| revision.map_or(String::new(), |revision| revision.to_string()));
     let content = args.diff.to_string();
     let parameters = [&selection[..], &[("from", &from), ("to", &to), ("content", &content)]].concat();
-    let list = session.list_in_scope("changes", &parameters, args.limit.get()).await?;
+    // The session's namespace says nothing about a Namespace object.
+    let list = match kind {
+        "ns" | "namespace" | "namespaces" => session.list("changes", &parameters, args.limit.get()).await?,
+        _ => session.list_in_scope("changes", &parameters, args.limit.get()).await?,
+    };
     if list["metadata"]["continue"].is_string() {
         print::warning("there are older changes: raise --limit, or name an object");
     }
@@ -98,13 +102,13 @@ async fn erase(session: &Session, args: &HistoryArgs, selection: &[(&str, &str)]
         let status = status.map_err(|error| failure("changes", &error))?;
         Result::<u64>::Ok(status["erased"].as_u64().unwrap_or_default())
     };
+    let object = args.object.as_deref().unwrap_or_default();
+    let scope = match session.namespace.as_str() {
+        "" => "all namespaces".to_owned(),
+        namespace => format!("namespace {namespace}"),
+    };
     let describe = |count: u64| {
         let changes = if count == 1 { "change" } else { "changes" };
-        let object = args.object.as_deref().unwrap_or_default();
-        let scope = match session.namespace.as_str() {
-            "" => "all namespaces".to_owned(),
-            namespace => format!("namespace {namespace}"),
-        };
         format!("the content of {count} {changes} of {object} in {scope}")
     };
     let mut count = request("All").await?;
@@ -119,7 +123,9 @@ async fn erase(session: &Session, args: &HistoryArgs, selection: &[(&str, &str)]
     if session.is_json {
         keelson_print::println!("{:#}", json!({"changes": count, "erased": is_wanted}));
     } else if count == 0 {
-        print::line("there is nothing to erase");
+        print::line(&format!(
+            "nothing was erased: the history holds no content of {object} in {scope}"
+        ));
     } else if is_wanted {
         print::line(&format!(
             "erased {}; earlier snapshots and backups still have it",

@@ -2,7 +2,7 @@
 
 use super::print;
 use super::session::{ConnectionArgs, failure, object_name};
-use keelson_reports::logs::{Line, Record};
+use keelson_reports::logs::{Filter, Line, Query, Record};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::io::Write;
 
@@ -53,6 +53,12 @@ impl PodLogsArgs {
             (kind, name) => (self.namespace.as_deref().or(namespace), kind, name),
         };
         namespace.map(object_name).transpose().context(|| "the namespace")?;
+        // The server checks the pattern too, but a very long one does not fit into a URL.
+        let pattern = Query {
+            grep: grep.into(),
+            ..Query::default()
+        };
+        Filter::new(pattern).map_err(Failure::new)?;
         let (session, tail) = (
             self.connection.connect(namespace)?,
             tail.map_or(String::new(), |count| count.to_string()),

@@ -108,8 +108,9 @@ impl Version {
             change => change,
         };
         let change = change.ok_or_else(|| {
+            let namespace = &session.namespace;
             Failure::new(format!(
-                "the history has no edit of {object}: see `keelson history {object}`"
+                "the history has no edit of {object}: see `keelson history {object} -n {namespace}`, or pass another namespace"
             ))
         })?;
         let (side, revision) = if to.is_empty() || change["after"].is_null() {
@@ -124,6 +125,7 @@ impl Version {
                 "the history holds no values of Secrets; restore it from its source or a backup"
             }
             None if change[revision] == 0 => "its last edit created it; `kubectl delete` undoes that",
+            None if change["erased"] == true => "its earlier content was erased from the history",
             None => "the history lacks its content, because it is encrypted at rest or too large",
             Some(api_version) => {
                 let scope = if namespace.is_empty() {

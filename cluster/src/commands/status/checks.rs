@@ -94,6 +94,14 @@ pub fn of_files(layout: &Layout, state: &State) -> Vec<Check> {
             format!("the last snapshot has failed ({why}): {remedy}"),
         ));
     }
+    let uploads = state.master.etcd_s3 && state.snapshots.interval().is_some();
+    if let Some(why) = crate::operations::backup::last_upload_failure(layout).filter(|_| uploads) {
+        let remedy = "check the bucket and the `etcd-s3` settings; the upload is tried again every five minutes";
+        findings.push((
+            Level::Warning,
+            format!("the last snapshot is saved, but has not reached S3 ({why}): {remedy}"),
+        ));
+    }
     if let Some(why) = crate::operations::backup::last_pruning_failure(layout).filter(|_| state.master.etcd_s3) {
         let remedy = "allow that, or expire them with a lifecycle rule of the bucket";
         findings.push((

@@ -19,7 +19,7 @@ mod volumes;
 pub use log_loss::accept_log_loss;
 pub use manifest::input_file;
 pub use restore::{create_store, restore};
-pub use schedule::{last_failure, last_pruning_failure};
+pub use schedule::{has_failed, last_failure, last_pruning_failure, last_upload_failure};
 
 use crate::host::api;
 use crate::state::layout::Layout;

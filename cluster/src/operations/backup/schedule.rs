@@ -42,7 +42,7 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
     let partial = directory.join(".partial");
     delete::scratch(&partial)?;
     // After a failed upload, the existing snapshot is sent again, and local snapshots continue.
-    let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());
+    let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && has_failed(layout, state));
     while let Some(interval) = state.snapshots.interval() {
         // The time comes from files, so a machine that restarts often still gets its snapshots.
         let newest = list(&directory)
@@ -81,11 +81,8 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
             .context(writing)?;
         prune(&directory, &path, state.snapshots.retention()).context(|| "remove old snapshots")?;
         tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
-        if state.master.etcd_s3 {
-            unsent = Some(path);
-        } else {
-            delete::scratch(&failure_file(layout))?;
-        }
+        delete::scratch(&failure_file(layout))?;
+        unsent = state.master.etcd_s3.then_some(path);
     }
     Ok(())
 }
@@ -102,11 +99,11 @@ async fn send(layout: &Layout, state: &State, admin: &Client, snapshot: &Path) -
                     write_private(&pruning_failure_file(layout), error.to_string().as_bytes())?;
                 }
             }
-            delete::scratch(&failure_file(layout)).map(|()| true)
+            delete::scratch(&upload_failure_file(layout)).map(|()| true)
         }
         Err(error) => {
             tracing::warn!(%error, "send a backup");
-            write_private(&failure_file(layout), error.to_string().as_bytes()).map(|()| false)
+            write_private(&upload_failure_file(layout), error.to_string().as_bytes()).map(|()| false)
         }
     }
 }
@@ -118,6 +115,21 @@ fn failure_file(layout: &Layout) -> PathBuf {
 /// Returns why the last scheduled snapshot failed, if it did.
 pub fn last_failure(layout: &Layout) -> Option<String> {
     fs::read_to_string(failure_file(layout)).ok()
+}
+
+fn upload_failure_file(layout: &Layout) -> PathBuf {
+    layout.run.join("upload-failure")
+}
+
+/// Returns why the last scheduled snapshot did not reach S3, if it did not.
+pub fn last_upload_failure(layout: &Layout) -> Option<String> {
+    fs::read_to_string(upload_failure_file(layout)).ok()
+}
+
+/// Returns whether the last scheduled snapshot was not saved, or not uploaded.
+pub fn has_failed(layout: &Layout, state: &State) -> bool {
+    let is_unsent = state.master.etcd_s3 && last_upload_failure(layout).is_some();
+    state.snapshots.interval().is_some() && (is_unsent || last_failure(layout).is_some())
 }
 
 fn pruning_failure_file(layout: &Layout) -> PathBuf {

@@ -107,6 +107,16 @@ fn history(master: &Machine) {
     );
     assert_eq!(value(), "safe");
     assert!(as_tenant(master, "keelson undo deploy/web --dry-run").contains("-  replicas: 2\n+  replicas: 1"));
+
+    let erase = "keelson history cm/settings --erase --yes";
+    assert!(
+        master
+            .sh(erase)
+            .contains("no content of cm/settings in namespace default")
+    );
+    assert!(master.sh(&format!("{erase} -n shop")).starts_with("erased the content"));
+    master.sh("kubectl -n shop label cm/settings a=b; keelson history -n shop cm/settings --erase --yes");
+    master.refuses("keelson undo -n shop cm/settings --yes", "was erased");
 }
 
 fn own_log(master: &Machine) {
