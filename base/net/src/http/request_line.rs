@@ -14,7 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+/// The place of the next request line cannot be known. hyper accepts no body of this length.
 const UNKNOWN: u64 = u64::MAX;
+/// No request has been noted since the last length was taken. hyper accepts no body of this length either.
+const NO_REQUEST: u64 = u64::MAX - 1;
 
 /// The length of the latest request's body, on its way from hyper to the [`Escaping`] connection.
 #[derive(Clone)]
@@ -26,12 +29,14 @@ impl BodyLength {
         let stays_http_1 = request.version() < Version::HTTP_2
             && request.method() != Method::CONNECT
             && !request.headers().contains_key(header::UPGRADE);
-        let length = request.body().size_hint().exact().filter(|_| stays_http_1);
+        // Otherwise hyper has parsed two requests without a read between them, and this is the length of the second.
+        let is_first = self.0.load(Ordering::Relaxed) == NO_REQUEST;
+        let length = request.body().size_hint().exact().filter(|_| stays_http_1 && is_first);
         self.0.store(length.unwrap_or(UNKNOWN), Ordering::Relaxed);
     }
 
     fn take(&self) -> Option<u64> {
-        Some(self.0.swap(UNKNOWN, Ordering::Relaxed)).filter(|length| *length != UNKNOWN)
+        Some(self.0.swap(NO_REQUEST, Ordering::Relaxed)).filter(|length| *length < NO_REQUEST)
     }
 }
 
@@ -97,7 +102,7 @@ pub struct Escaping<S> {
 impl<S> Escaping<S> {
     /// The server must [`BodyLength::note`] each request of this connection.
     pub fn new(stream: S) -> (Self, BodyLength) {
-        let body_length = BodyLength(Arc::new(UNKNOWN.into()));
+        let body_length = BodyLength(Arc::new(NO_REQUEST.into()));
         let escaping = Escaping {
             stream,
             position: Position::Method,
@@ -219,9 +224,13 @@ mod tests {
 
     #[tokio::test]
     async fn the_body_of_a_pipelined_request_is_no_request_line() {
-        let length = DECOY.len();
-        let both = format!("GET /a HTTP/1.1\r\n\r\nPOST /b HTTP/1.1\r\nContent-Length: {length}\r\n\r\n");
-        let parsed = parsed(&[both, DECOY.to_owned()], 1 << 16).await;
-        assert_eq!(parsed, ["/a ".to_owned(), format!("/b {DECOY}")]);
+        // Some of these bodies are longer than the second request's head, and could pass for the first one's body.
+        for padding in 0..60 {
+            let body = format!("{}{DECOY}{DECOY}", "x".repeat(padding));
+            let length = body.len();
+            let both = format!("GET /a HTTP/1.1\r\n\r\nPOST /b HTTP/1.1\r\nContent-Length: {length}\r\n\r\n");
+            let parsed = parsed(&[both, body.clone()], 1 << 16).await;
+            assert_eq!(parsed, ["/a ".to_owned(), format!("/b {body}")]);
+        }
     }
 }
