@@ -8,7 +8,7 @@ use crate::pod::PodExt;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use keelson_client::Body;
-use keelson_reports::logs::{Filter, Query, Record, Tail};
+use keelson_reports::logs::{Filter, Query, Record};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -91,15 +91,11 @@ fn send_all(state: &State, mut gatherer: Gatherer, sender: &mpsc::Sender<std::io
             let _ = sender.blocking_send(Ok(std::mem::take(&mut chunk).into()));
         }
     };
-    let (count, mut tail) = (gatherer.filter.query.tail, Tail::default());
-    gatherer.read(&live, &is_wanted, &mut |line| match count {
-        Some(count) => tail.push(line, count),
-        None => send(Some(Record::Line(line))),
-    });
-    tail.into_records()
-        .chain([Record::CaughtUp { caught_up: true }])
-        .map(Some)
-        .for_each(&mut send);
+    match gatherer.filter.query.tail {
+        Some(count) => gatherer.read_last(count, &live, &is_wanted, &mut |record| send(Some(record))),
+        None => gatherer.read(&live, &is_wanted, &mut |line| send(Some(Record::Line(line)))),
+    }
+    send(Some(Record::CaughtUp { caught_up: true }));
     send(None);
     while gatherer.filter.query.follow && is_wanted() && !state.agent.stop.is_cancelled() {
         std::thread::sleep(FOLLOW_EVERY);

@@ -2,6 +2,7 @@
 //!
 //! A file is known by its container and its first line's time. So it is read once, wherever rotation or the archive put it.
 
+mod last_lines;
 mod source;
 
 use super::archive::{FACTS, logs_in};
