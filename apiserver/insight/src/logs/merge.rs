@@ -25,6 +25,8 @@ const WINDOW_BYTES_MAX: usize = 1 << 20;
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
 /// Between two checks of a follower's right, and of the nodes of its pods.
 const REVIEW_EVERY: Duration = Duration::from_secs(2);
+/// The longest wait before a node that has refused a stream is asked again.
+const REOPEN_DELAY_MAX: Duration = Duration::from_secs(16);
 /// The size at which the merge pauses until its records have been taken.
 const CHUNK_BYTES: usize = 32 << 10;
 
@@ -251,8 +253,12 @@ impl Merge {
         }
         drop(tail_charge);
         if query.follow {
+            let mut failures = Failures::default();
+            for (node, _) in nodes.keys().zip(&sources).filter(|(_, source)| source.is_none()) {
+                failures.note(node);
+            }
             let sources = sources.into_iter().flatten().collect();
-            self.follow(sources, residents, newest, began).await?;
+            self.follow(sources, failures, residents, newest, began).await?;
         }
         Ok(())
     }
@@ -261,6 +267,7 @@ impl Merge {
     async fn follow(
         &self,
         sources: Vec<Source>,
+        mut failures: Failures,
         mut residents: Residents,
         mut newest: HashMap<String, Timestamp>,
         began: Timestamp,
@@ -290,12 +297,19 @@ impl Merge {
                     reading.push(source.next());
                 }
                 Some((node, source)) = opening.next() => match source? {
-                    Some(source) => reading.push(Source::next(source)),
-                    None => drop(open.take(&node)),
+                    Some(source) => {
+                        failures.0.remove(&node);
+                        reading.push(Source::next(source));
+                    }
+                    None => {
+                        failures.note(&node);
+                        open.remove(&node);
+                    }
                 },
                 _ = review.tick() => {
                     self.job.authorize().await?;
-                    for node in self.job.nodes(false).await?.into_keys().filter(|node| open.insert(node.clone())) {
+                    let nodes = self.job.nodes(false).await?.into_keys();
+                    for node in nodes.filter(|node| failures.may_retry(node) && open.insert(node.clone())) {
                         let after = newest.get(&node).and_then(|time| time.checked_add(Duration::from_nanos(1)).ok());
                         let query = self.job.filter.query.clone();
                         let query = Query { since: after.max(Some(began)).max(query.since), tail: None, ..query };
@@ -309,6 +323,24 @@ impl Merge {
                 self.send(Record::Line(line)).await;
             }
         }
+    }
+}
+
+/// The nodes that could not be opened, each with the time of the last attempt and the wait before the next.
+///
+/// Every attempt costs a node a TLS handshake, and a tenant can have hundreds of streams that it refuses.
+#[derive(Default)]
+struct Failures(HashMap<String, (std::time::Instant, Duration)>);
+
+impl Failures {
+    fn note(&mut self, node: &str) {
+        let delay = self.0.get(node).map_or(REVIEW_EVERY / 2, |(_, delay)| *delay * 4);
+        let attempt = (std::time::Instant::now(), delay.min(REOPEN_DELAY_MAX));
+        self.0.insert(node.into(), attempt);
+    }
+
+    fn may_retry(&self, node: &str) -> bool {
+        self.0.get(node).is_none_or(|(time, delay)| time.elapsed() >= *delay)
     }
 }
 
