@@ -26,7 +26,8 @@ pub fn digest(text: &str) -> String {
 /// Returns the statement with its signature. It fails on a machine that lacks the CA's key.
 pub fn sign<S: Statement>(keys: &Pki, statement: &S) -> Result<String> {
     let signing = || format!("sign the {} with the cluster's CA", S::PURPOSE);
-    let key = keys.pair("ca").read().context(signing)?.key;
+    let with_remedy = |error| format!("{error}: put the file back, or see `keelson status` for its repair");
+    let key = keys.pair("ca").read().map_err(with_remedy).context(signing)?.key;
     let claims = json!({"purpose": S::PURPOSE, "statement": statement});
     let signer = Signer::Key(key.public().key_type.scheme(), &key);
     signer
