@@ -18,6 +18,8 @@ pub const UNMEASURED_BYTES_MAX: usize = 8 << 10;
 pub const LIGHT_BYTES_MAX: usize = 64 << 10;
 /// A request is heavy if its object takes more bytes as a tree.
 pub const LIGHT_TREE_BYTES_MAX: usize = 1 << 20;
+/// A request waits for room if its object has more text, of which a write holds about four copies.
+pub const LIGHT_TEXT_BYTES_MAX: usize = 256 << 10;
 /// Code that is not optimized takes so many times as long for the same work.
 const SLOWDOWN: u64 = if cfg!(debug_assertions) { 10 } else { 1 };
 /// Time that a request may take at a stretch without counting against its tenant.
@@ -41,6 +43,8 @@ pub const TENANT_THREADS_MAX: usize = 2;
 pub const TENANT_BYTES_MAX: usize = 48 << 20;
 /// Bytes of trees that the heavy requests of one tenant work on. Further ones wait; a larger one runs alone.
 pub const TENANT_TREE_BYTES_MAX: usize = 16 << 20;
+/// Bytes of large objects that one tenant may store in a second. It may use two seconds' worth at once.
+pub const TENANT_WRITE_BYTES_PER_SECOND_MAX: usize = 8 << 20;
 /// All tenants together get so many times the threads and bytes of one.
 pub const TENANTS_AT_ONCE: usize = 4;
 /// Open watches of one tenant on one server. Further ones get 429.

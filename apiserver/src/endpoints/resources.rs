@@ -187,6 +187,9 @@ impl Call<'_> {
             Some(most) => size = most,
             None => size.check()?,
         }
+        if self.info.query.text("dryRun").is_empty() {
+            heavy::wait_to_store(body.len()).await;
+        }
         heavy::make_room(size).await
     }
 

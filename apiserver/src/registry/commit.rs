@@ -1,6 +1,7 @@
 //! The one way in which an object gets into the store or out of it. So the history and traces see every write.
 
 use super::{Current, Registry, WriteRequest};
+use crate::flow_control::heavy;
 use bytes::Bytes;
 use keelson_insight::history::{Journal, Write};
 use keelson_storage::{Error, Guarded, Revision};
@@ -26,6 +27,15 @@ impl Registry {
     /// Replaces `base` with `new`, or deletes it, unless another write has come between.
     pub(super) async fn commit(&self, ask: &WriteRequest, base: Base, new: Option<Bytes>) -> Result<Guarded, Error> {
         let (key, expected) = (ask.key(), base.revision);
+        let has_waited = heavy::wait_to_store(new.as_ref().map_or(0, Bytes::len)).await;
+        // A write that fails its guard takes as much of the datastore's log as one that succeeds.
+        if has_waited
+            && expected != 0
+            && let Ok((current, revision)) = self.storage.get(&key).await
+            && current.as_ref().is_none_or(|current| current.mod_revision != expected)
+        {
+            return Ok(Guarded::Conflict { current, revision });
+        }
         if let Some(context) = Context::current().filter(|_| new.is_some()) {
             Box::pin(crate::trace::causes::announce(&*self.storage, ask, context)).await;
         }
@@ -40,7 +50,7 @@ impl Registry {
                     name: ask.name.clone(),
                     subresource: ask.subresource.clone(),
                     user: ask.user.name.clone(),
-                    tenant: crate::flow_control::heavy::tenant(&ask.user.name).into(),
+                    tenant: heavy::tenant(&ask.user.name).into(),
                     is_of_component: ask.user.is_component(),
                     manager: ask.manager.clone(),
                     before: base.bytes,

@@ -7,6 +7,7 @@
 //! requests are heavy.
 use super::RequestLimits;
 use super::busy::BusyTenants;
+use super::writes::WriteBudget;
 use crate::flow_control::pacing::Pacer;
 use keelson_api_common::limits::{
     LIGHT_POLL_MAX, SHARED_TIME_DIVISOR, SLOW_TIME_MAX, TENANT_BYTES_MAX, TENANT_THREADS_MAX, TENANT_TREE_BYTES_MAX,
@@ -54,6 +55,7 @@ pub(super) struct Lane {
     pub share: Share,
     /// The number of its heavy requests.
     pub requests: Gauge,
+    pub writes: WriteBudget,
     /// The time at which its long polls are paid for, in microseconds since [`Lanes::epoch`].
     paid_at: AtomicU64,
 }
@@ -132,11 +134,14 @@ impl Lanes {
         // Idle lanes are removed before the map would grow.
         if tenants.len() == tenants.capacity() {
             let now = self.now();
-            tenants.retain(|_, lane| Arc::strong_count(lane) > 1 || lane.paid_at.load(Ordering::Relaxed) > now);
+            tenants.retain(|_, lane| {
+                Arc::strong_count(lane) > 1 || lane.paid_at.load(Ordering::Relaxed) > now || !lane.writes.is_paid()
+            });
         }
         let lane = Arc::new(Lane {
             share: Share::new(self.tenant_threads * if limits.is_exempt { 2 } else { 1 }, 1),
             requests: Gauge::default(),
+            writes: WriteBudget::default(),
             paid_at: AtomicU64::new(0),
         });
         tenants.insert(limits.tenant.clone(), lane.clone());

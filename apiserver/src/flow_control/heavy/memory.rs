@@ -4,7 +4,7 @@
 //! unread body would use up the connection's window, which the admitted requests need.
 use super::{Lane, POLL_SLICE, RunningRequest, move_off, overloaded};
 use bytes::Bytes;
-use keelson_api_common::limits::{LIGHT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
+use keelson_api_common::limits::{LIGHT_BYTES_MAX, LIGHT_TEXT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) struct HeldMemory {
     room: Vec<OwnedSemaphorePermit>,
 }
 
-fn current() -> Option<Arc<RunningRequest>> {
+pub(super) fn current() -> Option<Arc<RunningRequest>> {
     POLL_SLICE.try_with(|slice| slice.request.clone()).ok()
 }
 
@@ -85,7 +85,8 @@ impl Drop for UnsentBody {
 /// Waits until the current request may build a tree of this size. A large one is built off the shared threads.
 pub async fn make_room(size: Size) -> Result<(), ApiError> {
     let bytes = size.memory_bytes();
-    let Some(request) = (bytes > LIGHT_TREE_BYTES_MAX).then(current).flatten() else {
+    let is_large = bytes > LIGHT_TREE_BYTES_MAX || size.text_bytes > LIGHT_TEXT_BYTES_MAX;
+    let Some(request) = is_large.then(current).flatten() else {
         return Ok(());
     };
     move_off().await;

@@ -14,10 +14,12 @@ mod clock;
 mod lanes;
 mod memory;
 mod tenant;
+mod writes;
 
 pub use lanes::Lanes;
 pub use memory::{hold, make_room, resize, until_sent};
 pub use tenant::Tenant;
+pub use writes::wait_to_store;
 
 use crate::audit;
 use clock::ProcessorClock;
@@ -30,7 +32,7 @@ use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Wake, Waker, ready};
 use std::time::{Duration, Instant};
@@ -86,6 +88,8 @@ struct RunningRequest {
     is_large: AtomicBool,
     is_abandoned: AtomicBool,
     held: Mutex<memory::HeldMemory>,
+    /// The size of the object whose write its tenant has been charged for.
+    paid_write_bytes: AtomicUsize,
 }
 
 /// One poll of a request.
@@ -141,6 +145,7 @@ impl Lanes {
             is_large: AtomicBool::new(false),
             is_abandoned: AtomicBool::new(false),
             held: Mutex::default(),
+            paid_write_bytes: AtomicUsize::new(0),
         });
         let mut is_begun = false;
         let mut turn = None;

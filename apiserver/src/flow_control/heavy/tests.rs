@@ -134,6 +134,23 @@ async fn a_tenant_s_memory_is_bounded_and_comes_back() {
     until(|| held() == 0).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn large_writes_wait_only_for_those_of_their_own_tenant() {
+    const SECOND_OF_BYTES: usize = keelson_api_common::limits::TENANT_WRITE_BYTES_PER_SECOND_MAX;
+    let lanes = Lanes::new(&Registry::default());
+    let seconds_to_store = async |tenant, bytes| {
+        let began = tokio::time::Instant::now();
+        let twice = async move { Ok([wait_to_store(bytes).await, wait_to_store(bytes + 1000).await]) };
+        let has_waited = finish(start(&lanes, tenant, None, twice)).await.unwrap();
+        assert_eq!(has_waited, [!began.elapsed().is_zero(), false]);
+        began.elapsed().as_secs()
+    };
+    assert_eq!(seconds_to_store("a", 2 * SECOND_OF_BYTES).await, 0);
+    assert_eq!(seconds_to_store("a", 1000).await, 0);
+    assert_eq!(seconds_to_store("b", SECOND_OF_BYTES).await, 0);
+    assert_eq!(seconds_to_store("a", 3 * SECOND_OF_BYTES).await, 3);
+}
+
 #[tokio::test]
 async fn a_response_counts_until_it_is_sent() {
     let lanes = Lanes::new(&Registry::default());
