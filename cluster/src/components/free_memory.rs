@@ -3,7 +3,7 @@
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-const INTERVAL: Duration = Duration::from_secs(30);
+const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Starts the task. It cannot fail, so it is not supervised, and `keelson status` does not list it.
 pub fn start(stop: CancellationToken) {

@@ -16,7 +16,9 @@ pub fn for_reading(mut object: Value) -> Value {
     // Embedded JSON stands twice in a tree, and once in its text.
     let mut text = Vec::new();
     codec::value_to_json(&object, &mut text);
-    serde_json::from_slice(&text).unwrap_or(object)
+    // A tree can take fifty times the memory of its text.
+    drop(object);
+    serde_json::from_slice(&text).unwrap_or_else(|_| codec::parse_tree(&text).unwrap_or_default())
 }
 
 /// Leaves out what follows from any other change.
