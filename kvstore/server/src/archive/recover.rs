@@ -69,13 +69,14 @@ pub fn recover(
     })
 }
 
-/// Waits for the repair of any damage that is known, and returns whether one has been completed.
+/// Waits for the repair of any damage that is known, and returns whether no damage is left.
 async fn is_repaired(server: &Server) -> bool {
     let core = &server.core;
     while core.damage().is_some() && core.repair_obstacle().is_none() && core.failure.borrow().is_none() {
         runtime::sleep(REPAIR_POLL).await;
     }
-    core.damage().is_none() && core.completed_repairs() > 0
+    // A repair is counted only some time after it has replaced the store, so the count cannot tell.
+    core.damage().is_none()
 }
 
 fn copy(
