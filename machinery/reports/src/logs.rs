@@ -167,37 +167,57 @@ pub enum Record {
     },
 }
 
-/// The last lines, up to a number and to [`TAIL_BYTES_MAX`].
-#[derive(Default)]
-pub struct Tail {
-    lines: VecDeque<Line>,
+/// A `Tail` keeps the last lines, up to a number and to [`TAIL_BYTES_MAX`]. `Kept` is what it keeps of each.
+pub struct Tail<Kept = Line> {
+    lines: VecDeque<(Kept, usize)>,
     bytes: usize,
+    count_max: usize,
     is_cut: bool,
 }
 
-impl Tail {
-    /// Adds the newest line.
-    pub fn push(&mut self, line: Line, count_max: usize) {
-        self.bytes += line.size_bytes();
-        self.lines.push_back(line);
-        while self.lines.len() > count_max || self.bytes > TAIL_BYTES_MAX {
-            self.is_cut = self.lines.len() <= count_max;
-            self.bytes -= self.lines.pop_front().map_or(0, |line| line.size_bytes());
+impl<Kept> Tail<Kept> {
+    /// Returns an empty tail for this number of lines.
+    pub fn new(count_max: usize) -> Self {
+        Tail {
+            lines: VecDeque::new(),
+            bytes: 0,
+            count_max,
+            is_cut: false,
         }
     }
 
-    /// Returns the memory that its lines take.
+    /// Adds the newest line, which has this size.
+    pub fn push(&mut self, size_bytes: usize, kept: Kept) {
+        self.bytes += size_bytes;
+        self.lines.push_back((kept, size_bytes));
+        while self.lines.len() > self.count_max || self.bytes > TAIL_BYTES_MAX {
+            self.is_cut = self.lines.len() <= self.count_max;
+            self.bytes -= self.lines.pop_front().map_or(0, |(_, size_bytes)| size_bytes);
+        }
+    }
+
+    /// Returns the size of its lines.
     pub fn size_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The lines, after a warning if there was no room for all.
+    /// Returns a warning if there was no room for all lines.
+    pub fn warning(&self) -> Option<Record> {
+        self.is_cut.then(|| Record::Warning {
+            warning: format!("a tail holds at most {} MiB: ask by time instead", TAIL_BYTES_MAX >> 20),
+        })
+    }
+
+    /// Returns what it has kept, the oldest first.
+    pub fn into_kept(self) -> impl Iterator<Item = Kept> {
+        self.lines.into_iter().map(|(kept, _)| kept)
+    }
+}
+
+impl Tail {
+    /// Returns the lines, after the warning if there is one.
     pub fn into_records(self) -> impl Iterator<Item = Record> {
-        let warning = format!("a tail holds at most {} MiB: ask by time instead", TAIL_BYTES_MAX >> 20);
-        self.is_cut
-            .then_some(Record::Warning { warning })
-            .into_iter()
-            .chain(self.lines.into_iter().map(Record::Line))
+        self.warning().into_iter().chain(self.into_kept().map(Record::Line))
     }
 }
 

@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, FutureExt, try_join_all};
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt};
 use jiff::Timestamp;
 use keelson_reports::logs::{LINE_BYTES_MAX, Line, PATH, Query, Record, Tail};
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
@@ -25,8 +26,8 @@ const WINDOW_BYTES_MAX: usize = 1 << 20;
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
 /// Between two checks of a follower's right, and of the nodes of its pods.
 const REVIEW_EVERY: Duration = Duration::from_secs(2);
-/// The longest wait before a node that has refused a stream is asked again.
-const REOPEN_DELAY_MAX: Duration = Duration::from_secs(16);
+/// The waits before a node that has refused a stream is asked again.
+const REOPEN_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(16)).with_factor(4.0);
 /// The size at which the merge pauses until its records have been taken.
 const CHUNK_BYTES: usize = 32 << 10;
 
@@ -219,7 +220,7 @@ impl Merge {
             .collect();
         let mut sources = try_join_all(opening).await?;
         let mut residents = Residents::new(&self.job);
-        let mut tail = Tail::default();
+        let mut tail = Tail::new(query.tail.unwrap_or_default());
         let mut tail_charge = self.job.view.charge();
         let mut newest = HashMap::new();
         // `None` sorts first, so every source is read before a line goes out.
@@ -228,7 +229,7 @@ impl Merge {
             if let Some(line) = line {
                 newest.insert(line.node.clone(), line.time);
                 match query.tail {
-                    Some(count) => tail.push(line, count),
+                    Some(_) => tail.push(line.size_bytes(), line),
                     None => self.send(Record::Line(line)).await,
                 }
                 tail_charge.raise_to(tail.size_bytes())?;
@@ -334,9 +335,8 @@ struct Failures(HashMap<String, (std::time::Instant, Duration)>);
 
 impl Failures {
     fn note(&mut self, node: &str) {
-        let delay = self.0.get(node).map_or(REVIEW_EVERY / 2, |(_, delay)| *delay * 4);
-        let attempt = (std::time::Instant::now(), delay.min(REOPEN_DELAY_MAX));
-        self.0.insert(node.into(), attempt);
+        let delay = REOPEN_BACKOFF.after(self.0.get(node).map(|(_, delay)| *delay));
+        self.0.insert(node.into(), (std::time::Instant::now(), delay));
     }
 
     fn may_retry(&self, node: &str) -> bool {

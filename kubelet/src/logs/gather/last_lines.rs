@@ -1,31 +1,10 @@
 //! Passes on the last lines of a query. A long tail is read twice, so that a slow reader holds little of the node's memory.
 
 use super::Gatherer;
-use jiff::Timestamp;
-use keelson_reports::logs::{PodFacts, Record, TAIL_BYTES_MAX, Tail};
-use std::collections::VecDeque;
+use keelson_reports::logs::{PodFacts, Record, Tail};
 
 /// The size up to which a tail is kept in memory, and so read only once.
 const KEPT_BYTES_MAX: usize = 256 << 10;
-
-/// The time and the size of each line of a tail.
-#[derive(Default)]
-struct Outline {
-    lines: VecDeque<(Timestamp, usize)>,
-    bytes: usize,
-    is_cut: bool,
-}
-
-impl Outline {
-    fn push(&mut self, time: Timestamp, bytes: usize, count_max: usize) {
-        self.bytes += bytes;
-        self.lines.push_back((time, bytes));
-        while self.lines.len() > count_max || self.bytes > TAIL_BYTES_MAX {
-            self.is_cut = self.lines.len() <= count_max;
-            self.bytes -= self.lines.pop_front().map_or(0, |(_, bytes)| bytes);
-        }
-    }
-}
 
 impl Gatherer {
     /// Passes on the last `count` lines. A long tail may have a few more, which the API server drops when it merges.
@@ -37,24 +16,22 @@ impl Gatherer {
         send: &mut dyn FnMut(Record),
     ) {
         let changed_since = self.changed_since;
-        let mut outline = Outline::default();
-        let mut kept = Some(Tail::default());
+        let mut times = Tail::new(count);
+        let mut kept = Some(Tail::new(count));
         self.read(live, is_wanted, &mut |line| {
-            outline.push(line.time, line.size_bytes(), count);
-            kept.take_if(|_| outline.bytes > KEPT_BYTES_MAX);
+            times.push(line.size_bytes(), line.time);
+            kept.take_if(|_| times.size_bytes() > KEPT_BYTES_MAX);
             if let Some(kept) = &mut kept {
-                kept.push(line, count);
+                kept.push(line.size_bytes(), line);
             }
         });
         if let Some(kept) = kept {
             return kept.into_records().for_each(send);
         }
-        if outline.is_cut {
-            let warning = format!("a tail holds at most {} MiB: ask by time instead", TAIL_BYTES_MAX >> 20);
-            send(Record::Warning { warning });
+        if let Some(warning) = times.warning() {
+            send(warning);
         }
-        let first_time = outline.lines.front().map(|(time, _)| *time);
-        drop(outline);
+        let first_time = times.into_kept().next();
         self.pods.clear();
         self.changed_since = changed_since;
         let mut has_begun = false;
