@@ -3,14 +3,31 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
 use subtle::ConstantTimeEq;
-use tokio::sync::Semaphore;
+use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
 const BCRYPT_COST_MAX: u32 = 14;
 const CREDENTIALS_BYTES_MAX: usize = 1024;
 /// Hashing is slow by design, so wrong passwords may keep only one core busy.
 static HASHING: Semaphore = Semaphore::const_new(1);
+/// The queue of each namespace that has passwords waiting to be hashed.
+static NAMESPACE_QUEUES: Mutex<BTreeMap<String, Weak<Semaphore>>> = Mutex::new(BTreeMap::new());
+
+/// Waits for the turn to hash a password. Namespaces take turns, however many passwords each has waiting.
+async fn hashing_turn(namespace: &str) -> Result<SemaphorePermit<'static>, AcquireError> {
+    let queue = {
+        let mut queues = NAMESPACE_QUEUES.lock();
+        queues.retain(|_, queue| queue.strong_count() > 0);
+        let known = queues.entry(namespace.to_owned()).or_default();
+        let queue = known.upgrade().unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+        *known = Arc::downgrade(&queue);
+        queue
+    };
+    let _first_of_namespace = queue.acquire().await?;
+    HASHING.acquire().await
+}
 
 /// The users of one file.
 pub struct Users(HashMap<String, User>);
@@ -51,8 +68,8 @@ impl Users {
         Some(Users(users.collect())).filter(|users| !users.0.is_empty())
     }
 
-    /// Whether an `Authorization` header has the name and password of a user.
-    pub async fn admit(&self, authorization: &str) -> bool {
+    /// Whether an `Authorization` header has the name and password of a user. `namespace` is that of the Ingress.
+    pub async fn admit(&self, namespace: &str, authorization: &str) -> bool {
         let Some((user, password)) = self.claimed(authorization) else {
             return false;
         };
@@ -67,7 +84,8 @@ impl Users {
         {
             return true;
         }
-        let (turn, hash) = (HASHING.acquire().await, user.hash.clone());
+        let turn = hashing_turn(namespace).await;
+        let hash = user.hash.clone();
         let check = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             verify(password.as_bytes(), &hash)
@@ -139,4 +157,23 @@ fn apr1(password: &[u8], salt: &[u8]) -> String {
         (0..=group.len()).map(move |digit| char::from(ALPHABET[value >> (6 * digit) & 63]))
     });
     digits.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn wrong_passwords_in_one_namespace_delay_another_by_one_turn() {
+        let order = Mutex::new(Vec::new());
+        let namespaces = ["noisy"; 20].into_iter().chain(["quiet"]);
+        let checks = namespaces.map(async |namespace| {
+            let _turn = hashing_turn(namespace).await;
+            order.lock().push(namespace);
+            tokio::task::yield_now().await;
+        });
+        futures::future::join_all(checks).await;
+        // One was being hashed already.
+        assert!(order.lock()[..3].contains(&"quiet"), "{order:?}");
+    }
 }

@@ -121,9 +121,8 @@ async fn check_password(auth: &BasicAuth, request: &Routed<'_>, head: &Parts) ->
     let Some(users) = request.peer.proxy.secrets.users(&auth.secret, auth.format) else {
         return Some(Err(StatusCode::SERVICE_UNAVAILABLE));
     };
-    let is_valid = users
-        .admit(headers::text(&head.headers, &header::AUTHORIZATION).unwrap_or_default())
-        .await;
+    let authorization = headers::text(&head.headers, &header::AUTHORIZATION).unwrap_or_default();
+    let is_valid = users.admit(&request.route.rule.origin.namespace, authorization).await;
     (!is_valid).then(|| unauthorized([&auth.challenge]))
 }
 
