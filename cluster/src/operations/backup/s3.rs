@@ -158,14 +158,11 @@ pub struct Uploaded {
     pub pruning: Result<()>,
 }
 
-/// Uploads a file. With a `retention`, it also deletes the oldest backups of the same kind and node.
-pub(super) async fn upload(bucket: &Bucket, name: &str, file: File, retention: Option<u16>) -> Result<Uploaded> {
+/// Uploads a file, and deletes the oldest backups of the same kind and node.
+pub(super) async fn upload(bucket: &Bucket, name: &str, file: File, retention: u16) -> Result<Uploaded> {
     let outcome = bucket.put(name, file).await;
     // After a failure too: the bucket may be full of backups that a lower retention no longer wants.
-    let pruning = match retention {
-        Some(retention) => prune(bucket, name, retention.saturating_sub(outcome.is_ok().into())).await,
-        None => Ok(()),
-    };
+    let pruning = prune(bucket, name, retention.saturating_sub(outcome.is_ok().into())).await;
     outcome.map(|()| Uploaded {
         url: bucket.url(name),
         pruning,
@@ -210,7 +207,14 @@ pub async fn save(
     );
     let new = format!("{series}-{}{ENDING}", data::timestamp());
     let file = file.await.context(|| "encrypt the backup")??;
-    upload(&bucket, &new, file, is_scheduled.then_some(retention)).await
+    if is_scheduled {
+        return upload(&bucket, &new, file, retention).await;
+    }
+    bucket.put_until(&new, file, keelson_process::signalled()).await?;
+    Ok(Uploaded {
+        url: bucket.url(&new),
+        pruning: Ok(()),
+    })
 }
 
 /// Downloads `latest`, `NAME` or `//BUCKET/FOLDER/NAME` to the cluster's disk. The file has no name, so an

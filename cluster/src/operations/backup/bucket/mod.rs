@@ -29,6 +29,8 @@ const PARTS_MAX: u64 = 10_000;
 const RETRIES_MAX: usize = 9;
 /// The shortest and the longest pause before a request is repeated.
 const PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(5)];
+/// How long the deletion of an unfinished upload may take. A user who has pressed Ctrl-C waits for it.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client of the bucket that the settings name.
 pub struct Bucket {
@@ -186,25 +188,48 @@ impl Bucket {
 
     /// Uploads a file. The object appears only when it is complete.
     pub async fn put(&self, name: &str, file: File) -> Result<()> {
+        self.put_until(name, file, std::future::pending()).await
+    }
+
+    /// Uploads a file, unless `interruption` returns first. The parts that have arrived are then deleted.
+    pub async fn put_until(
+        &self,
+        name: &str,
+        file: File,
+        interruption: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
         let path = self.path(name)?;
         let size = file.metadata().context(|| "read the backup")?.len();
         let begun = self.store.put_multipart(&path).await;
         let mut upload = begun.map_err(|error| self.failure("upload", name, &error))?;
-        let mut outcome = self.put_parts(name, file, size, &mut *upload).await;
-        if outcome.is_ok()
-            && let Err(error) = upload.complete().await
-        {
+        let sending = self.put_and_complete(name, file, size, &mut *upload);
+        let outcome = tokio::select! {
+            outcome = sending => outcome,
+            signal = interruption => signal.and(Err(Failure::new("the upload was interrupted"))),
+        };
+        if outcome.is_err() {
+            // The parts would be billed. The first error is the one to report.
+            let _ = tokio::time::timeout(ABORT_TIMEOUT, upload.abort()).await;
+        }
+        outcome
+    }
+
+    async fn put_and_complete(
+        &self,
+        name: &str,
+        file: File,
+        size: u64,
+        upload: &mut dyn MultipartUpload,
+    ) -> Result<()> {
+        self.put_parts(name, file, size, upload).await?;
+        if let Err(error) = upload.complete().await {
             // If only the response was lost, the repeated request finds that the upload no longer exists.
             let listed = self.list().await.unwrap_or_default();
             if !listed.contains(&(name.to_owned(), size)) {
-                outcome = Err(self.failure("upload", name, &error));
+                return Err(self.failure("upload", name, &error));
             }
         }
-        if outcome.is_err() {
-            // The parts would be billed. The first error is the one to report.
-            let _ = upload.abort().await;
-        }
-        outcome
+        Ok(())
     }
 
     async fn put_parts(&self, name: &str, file: File, size: u64, upload: &mut dyn MultipartUpload) -> Result<()> {

@@ -131,6 +131,27 @@ async fn a_lasting_fault_is_named_and_leaves_no_part_behind() {
     }
 }
 
+#[tokio::test]
+async fn an_interrupted_upload_leaves_no_part_behind() {
+    let server = Server::start().await;
+    let second_part = Arc::new(tokio::sync::Notify::new());
+    let interruption = second_part.clone();
+    server.fail(move |request| {
+        (request.query.get("partNumber")? == "2").then(|| {
+            second_part.notify_one();
+            Fault::LostRequest
+        })
+    });
+    let interrupted = async {
+        interruption.notified().await;
+        Ok(())
+    };
+    let outcome = bucket(&server).put_until("new", backup(), interrupted).await;
+    assert_eq!(outcome.unwrap_err().to_string(), "the upload was interrupted");
+    let contents = server.contents.lock();
+    assert!(contents.objects.is_empty() && contents.uploads.is_empty());
+}
+
 const SERIES: [&str; 3] = [
     "scheduled-one-1Z.backup",
     "scheduled-one-2Z.backup",
@@ -143,7 +164,7 @@ async fn an_upload_counts_although_old_backups_cannot_be_deleted() {
     add_objects(&server, &SERIES[..2]);
     server.fail(|request| (request.method == "DELETE").then_some(Fault::Error(403, "AccessDenied")));
     let bucket = bucket(&server);
-    let uploaded = s3::upload(&bucket, SERIES[2], backup(), Some(1)).await.unwrap();
+    let uploaded = s3::upload(&bucket, SERIES[2], backup(), 1).await.unwrap();
     assert!(uploaded.pruning.unwrap_err().to_string().contains("AccessDenied"));
     assert_eq!(names(&bucket).await, SERIES);
 }
@@ -157,7 +178,7 @@ async fn a_full_bucket_is_pruned_down_to_the_retention_and_no_further() {
     let bucket = bucket(&server);
     for _ in 0..3 {
         assert!(
-            s3::upload(&bucket, "scheduled-one-4Z.backup", backup(), Some(2))
+            s3::upload(&bucket, "scheduled-one-4Z.backup", backup(), 2)
                 .await
                 .is_err()
         );
