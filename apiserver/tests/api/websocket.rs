@@ -26,6 +26,13 @@ async fn a_watch_goes_over_a_websocket() {
     let event: Value = serde_json::from_str(message.unwrap().unwrap().to_text().unwrap()).unwrap();
     assert_eq!(event["type"], "ADDED");
     assert_eq!(event["object"]["data"]["k"], "1");
+    // A large message goes past the library's buffer.
+    let large = json!({"data": {"k": "é".repeat(100_000)}});
+    c.admin().merge(&format!("{CONFIG_MAPS}/a"), large.clone()).await;
+    let message = in_time(socket.next()).await.unwrap().unwrap();
+    assert!(message.is_text());
+    let event: Value = serde_json::from_slice(&message.into_data()).unwrap();
+    assert_eq!(event["object"]["data"], large["data"]);
     // The server's end is told as one.
     c.server.shutdown().await;
     let last = in_time(socket.next()).await;

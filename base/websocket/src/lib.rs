@@ -11,7 +11,9 @@ use futures::{SinkExt, Stream, StreamExt};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
 pub use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -22,6 +24,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest message from a client that only listens.
 const MESSAGE_BYTES_MAX: Option<usize> = Some(64 << 10);
+/// The size of the buffer for such a client's messages, and of the largest message that is copied to be sent.
+const BUFFER_BYTES: usize = 8 << 10;
 
 /// Sends `messages` to a client whose own messages are discarded, and closes. `None` closes with an error.
 pub async fn send_all(
@@ -29,6 +33,7 @@ pub async fn send_all(
     mut messages: futures::stream::BoxStream<'static, Option<Message>>,
 ) {
     let config = WebSocketConfig::default()
+        .read_buffer_size(BUFFER_BYTES)
         .max_frame_size(MESSAGE_BYTES_MAX)
         .max_message_size(MESSAGE_BYTES_MAX);
     let mut socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
@@ -45,7 +50,7 @@ pub async fn send_all(
             },
         };
         if !matches!(
-            tokio::time::timeout(SEND_TIMEOUT, socket.send(message)).await,
+            tokio::time::timeout(SEND_TIMEOUT, send_without_copy(&mut socket, message)).await,
             Ok(Ok(()))
         ) {
             return;
@@ -53,6 +58,31 @@ pub async fn send_all(
     };
     drop(messages);
     close(socket, code).await;
+}
+
+/// Sends a message. The library would copy a large one into a buffer that never shrinks, and that nobody is charged for.
+async fn send_without_copy<C>(socket: &mut WebSocketStream<C>, message: Message) -> Result<(), Error>
+where
+    C: AsyncRead + AsyncWrite + Unpin,
+{
+    let data = match &message {
+        Message::Text(text) if text.len() > BUFFER_BYTES => Data::Text,
+        Message::Binary(bytes) if bytes.len() > BUFFER_BYTES => Data::Binary,
+        _ => return socket.send(message).await,
+    };
+    // A reply to a ping may be written in part.
+    socket.flush().await?;
+    let header = FrameHeader {
+        opcode: OpCode::Data(data),
+        ..FrameHeader::default()
+    };
+    let payload = message.into_data();
+    let mut encoded_header = Vec::new();
+    header.format(payload.len() as u64, &mut encoded_header)?;
+    let connection = socket.get_mut();
+    connection.write_all(&encoded_header).await?;
+    connection.write_all(&payload).await?;
+    Ok(connection.flush().await?)
 }
 
 /// The client's next message. If none will come, the error is the code to pass to [`close`]. It is cancel safe.
