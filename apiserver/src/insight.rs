@@ -160,6 +160,6 @@ impl Account for Tenant {
     }
 
     async fn make_room(&self, size: Size) -> Result<(), ApiError> {
-        heavy::make_room(size).await
+        heavy::make_room_for_bytes(size.memory_bytes()).await
     }
 }

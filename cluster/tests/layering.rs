@@ -324,7 +324,6 @@ fn every_metric_family_charges_the_tenant_that_chooses_its_labels() {
 /// The files that refuse or drop something when a bounded queue or pool is full, and why no tenant can fill it for another.
 const QUEUES_WITHOUT_SHARES: &[(&str, &str)] = &[
     ("apiserver/kinds/src/objects/memory.rs", "only tests use it"),
-    ("apiserver/src/endpoints/console.rs", "its callers have no name yet"),
     ("apiserver/src/flow_control/mod.rs", "fairness is turned off"),
     ("apiserver/storage/src/etcd3.rs", "one watch has it"),
     ("apiserver/storage/src/memory.rs", "only tests use it"),

@@ -18,8 +18,6 @@ pub const UNMEASURED_BYTES_MAX: usize = 8 << 10;
 pub const LIGHT_BYTES_MAX: usize = 64 << 10;
 /// A request is heavy if its object takes more bytes as a tree.
 pub const LIGHT_TREE_BYTES_MAX: usize = 1 << 20;
-/// A request waits for room if its object has more text, of which a write holds about four copies.
-pub const LIGHT_TEXT_BYTES_MAX: usize = 256 << 10;
 /// Code that is not optimized takes so many times as long for the same work.
 const SLOWDOWN: u64 = if cfg!(debug_assertions) { 10 } else { 1 };
 /// Time that a request may take at a stretch without counting against its tenant.
@@ -45,6 +43,16 @@ pub const TENANT_BYTES_MAX: usize = 48 << 20;
 pub const TENANT_TREE_BYTES_MAX: usize = 16 << 20;
 /// Bytes of large objects that one tenant may store in a second. It may use two seconds' worth at once.
 pub const TENANT_WRITE_BYTES_PER_SECOND_MAX: usize = 8 << 20;
+/// The size up to which a complete response is always sent, and does not count as unsent.
+pub const UNCOUNTED_RESPONSE_BYTES_MAX: usize = 8 << 10;
+/// The unsent response bytes of one tenant above which its streams stop running ahead of their clients.
+pub const TENANT_READ_AHEAD_BYTES_MAX: usize = 16 << 20;
+/// The unsent response bytes of one tenant above which its streams wait, and its reads get 429.
+pub const TENANT_UNSENT_BYTES_MAX: usize = 48 << 20;
+/// The unsent response bytes of one tenant above which its writes get 429 too.
+pub const TENANT_UNSENT_BYTES_FOR_WRITES_MAX: usize = 80 << 20;
+/// The time for which a list may wait for its client, or a stream for room in its tenant's share.
+pub const STALLED_TIME_MAX: Duration = Duration::from_secs(60);
 /// All tenants together get so many times the threads and bytes of one.
 pub const TENANTS_AT_ONCE: usize = 4;
 /// Open watches of one tenant on one server. Further ones get 429.
@@ -53,3 +61,14 @@ pub const TENANT_WATCHES_MAX: usize = 10_000;
 pub const TENANT_WATCHES_PER_NODE: usize = 32;
 /// Bytes, as trees, of all LimitRanges or all ResourceQuotas of one namespace. Admission reads them for each write.
 pub const POLICIES_TREE_BYTES_MAX: usize = 16 << 20;
+
+/// The size of the replaced objects that the watch caches of all kinds keep for watches that start in the past.
+pub const WATCH_HISTORIES_BYTES_MAX: usize = 48 << 20;
+/// The size of the replaced objects that they keep for the further pages of lists.
+pub const SNAPSHOTS_BYTES_MAX: usize = 32 << 20;
+/// The size of the events that wait for one tenant's watches, and that are older than their kind's history.
+pub const TENANT_OVERDUE_BYTES_MAX: usize = 16 << 20;
+/// The bytes that each cached object adds to each of these three limits.
+pub const REPLACED_BYTES_PER_OBJECT: usize = 1 << 10;
+/// The size of the encoded events that are kept for watchers which have not sent them yet.
+pub const SHARED_ENCODINGS_BYTES_MAX: usize = 8 << 20;

@@ -111,6 +111,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
         only_metadata: false,
         catch_up: false,
         timeout: INTERVAL * 2,
+        tenant: String::new(),
     };
     let mut watches = FuturesUnordered::new();
     let name = FieldSelector::parse(&format!("metadata.name={}", remote.service.name)).unwrap_or_default();

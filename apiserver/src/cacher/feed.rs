@@ -144,6 +144,7 @@ fn apply(cacher: &Cacher, items: Vec<WatchItem>, packer: &mut Option<Packer>) {
         _ => None,
     }));
     let (now, mut state) = (Instant::now(), cacher.state.lock());
+    let mut replaced_bytes = 0;
     for (item, object) in items.into_iter().zip(objects) {
         match item {
             WatchItem::Put { kv, .. } => {
@@ -152,11 +153,11 @@ fn apply(cacher: &Cacher, items: Vec<WatchItem>, packer: &mut Option<Packer>) {
                     let last_uid = state.objects.get(&kv.key).map_or("", |last| last.meta.uid.as_str());
                     Object::load(&cacher.kind, &kv, last_uid)
                 });
-                state.apply(&kv.key, Some(Arc::new(object)), kv.mod_revision, now);
+                replaced_bytes += state.apply(&kv.key, Some(Arc::new(object)), kv.mod_revision, now);
             }
             WatchItem::Delete { key, revision, .. } => {
                 cacher.report_removed(&key);
-                state.apply(&key, None, revision, now);
+                replaced_bytes += state.apply(&key, None, revision, now);
             }
             WatchItem::Progress(revision) => state.progress(revision),
         }
@@ -166,6 +167,9 @@ fn apply(cacher: &Cacher, items: Vec<WatchItem>, packer: &mut Option<Packer>) {
     cacher
         .reached
         .send_if_modified(|r| std::mem::replace(r, revision) != revision);
+    drop(state);
+    cacher.snapshots.lock().count_replaced(replaced_bytes);
+    cacher.retention.count_replaced(replaced_bytes);
 }
 
 fn idle(cacher: &Cacher) -> bool {

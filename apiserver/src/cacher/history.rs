@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long changes are kept, and how many at least. Upstream: cacher's eventFreshDuration and capacities.
+/// How long changes are kept, and how many older ones if there is room. Upstream: cacher's eventFreshDuration and capacities.
 pub(super) const AGE_MAX: Duration = Duration::from_secs(75);
 const CHANGES_MIN: usize = 100;
 /// The memory of the objects that only the history holds.
@@ -59,6 +59,8 @@ pub(super) struct History {
     pub oldest: Revision,
     /// The revision of the cache's load, until a change has been forgotten.
     pub loaded_at: Option<Revision>,
+    /// When it was last shortened to make room for other kinds, and to which age.
+    last_shortened: Option<(Instant, Duration)>,
 }
 
 impl History {
@@ -94,15 +96,36 @@ impl History {
         self.bytes_max.saturating_sub(self.bytes)
     }
 
+    /// Returns the memory of the objects that only it holds.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Forgets what no watch may start from any more.
     pub fn trim(&mut self, now: Instant) {
-        while let Some(first) = self.changes.front()
-            && self.changes.len() > CHANGES_MIN
-            && (self.bytes > self.bytes_max || now.saturating_duration_since(first.at) > AGE_MAX)
-        {
-            (self.oldest, self.loaded_at) = (first.revision, None);
+        while self.bytes > self.bytes_max || (self.changes.len() > CHANGES_MIN && self.reaches_beyond(now, AGE_MAX)) {
+            self.forget_oldest();
+        }
+    }
+
+    /// Forgets the changes that are older than `age`, as long as it is larger than `bytes_min`.
+    pub fn shorten(&mut self, now: Instant, age: Duration, bytes_min: usize) {
+        while self.bytes > bytes_min && self.reaches_beyond(now, age) {
+            self.forget_oldest();
+            self.last_shortened = Some((now, age));
+        }
+    }
+
+    fn reaches_beyond(&self, now: Instant, age: Duration) -> bool {
+        let first = self.changes.front();
+        first.is_some_and(|first| now.saturating_duration_since(first.at) > age)
+    }
+
+    fn forget_oldest(&mut self) {
+        if let Some(first) = self.changes.pop_front() {
+            self.oldest = first.revision;
+            self.loaded_at = None;
             self.bytes -= first.size_bytes();
-            self.changes.pop_front();
             self.marks.pop_front();
         }
     }
@@ -129,7 +152,10 @@ impl History {
 
     /// How far back it reaches, if changes come so fast that its size limits that.
     pub fn reach(&self, now: Instant) -> Option<Duration> {
-        let first = self.changes.front().filter(|_| self.room() < self.bytes_max / 8)?;
-        Some(now.saturating_duration_since(first.at))
+        if self.room() < self.bytes_max / 8 {
+            return Some(now.saturating_duration_since(self.changes.front()?.at));
+        }
+        let (time, age) = self.last_shortened?;
+        (now.saturating_duration_since(time) < AGE_MAX).then_some(age)
     }
 }

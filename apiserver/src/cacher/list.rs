@@ -4,6 +4,7 @@ use super::objects::Objects;
 use super::options::{self, Read};
 use super::select::Selection;
 use super::{Cacher, ListOptions, Page, token, too_large};
+use crate::flow_control::heavy::{self, Tenant};
 use keelson_kinds::conversion::by_webhook;
 use keelson_kinds::stored::keys;
 use keelson_kinds::stored::object::Object;
@@ -58,18 +59,21 @@ impl Cacher {
         let page = match read {
             Read::Exactly(revision) => match self.view_at(revision) {
                 Some(objects) => Ok(self.page(&objects, revision, &ask).await),
-                None => self.read_store(revision, &ask).await,
+                None => {
+                    let tenant = heavy::wait_to_copy().await?;
+                    self.read_store(revision, &ask, tenant).await
+                }
             },
             read => match self.view(read).await {
                 Ok(Some((objects, revision))) => Ok(self.page(&objects, revision, &ask).await),
-                Ok(None) => self.read_store(0, &ask).await,
+                Ok(None) => self.read_store(0, &ask, None).await,
                 // Objects that cannot be converted must not block other namespaces, or their deletion.
                 Err(_)
                     if !o.namespace.is_empty()
                         && !matches!(read, Read::AtLeast(_))
                         && by_webhook(&self.kind).is_some() =>
                 {
-                    self.read_store(0, &ask).await
+                    self.read_store(0, &ask, None).await
                 }
                 Err(e) => return Err(e),
             },
@@ -170,7 +174,8 @@ impl Cacher {
         finish(items, revision, more, remaining, ask)
     }
 
-    async fn read_store(&self, at: Revision, ask: &Ask<'_>) -> Result<Page, Error> {
+    /// Reads a page from the store. Its objects are copies, which count against `tenant` for as long as they exist.
+    async fn read_store(&self, at: Revision, ask: &Ask<'_>, tenant: Option<Tenant>) -> Result<Page, Error> {
         let (mut at, mut start, end) = (at, ask.start.clone(), ask.selection.end());
         let chunk = match ask.limit {
             0 => super::load::PAGE_KEYS,
@@ -189,10 +194,13 @@ impl Cacher {
             let mut left = page.count;
             for kv in &page.items {
                 keelson_storage::encryption::require_plain(kv)?;
-                let object = Some(Object::load(&self.kind, kv, "")).filter(|o| ask.selection.matches(o));
+                let mut object = Some(Object::load(&self.kind, kv, "")).filter(|o| ask.selection.matches(o));
                 if ask.limit > 0 && items.len() >= ask.limit {
                     more |= object.is_some();
                 } else {
+                    if let (Some(object), Some(tenant)) = (&mut object, &tenant) {
+                        object.value = tenant.count_until_dropped(object.value.unpack()).into();
+                    }
                     items.extend(object.map(Arc::new));
                     left = left.saturating_sub(1);
                 }

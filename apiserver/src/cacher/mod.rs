@@ -25,6 +25,7 @@ mod list;
 mod load;
 mod objects;
 mod options;
+mod retention;
 mod select;
 mod snapshots;
 mod state;
@@ -38,6 +39,7 @@ mod watchers;
 pub use broadcast::Member;
 pub use keelson_kinds::objects::Follower;
 pub use keelson_kinds::stored::object::{Encodings, Object};
+pub use retention::Retention;
 pub use statistics::STATISTICS;
 pub use watch::Watch;
 
@@ -112,6 +114,8 @@ pub struct WatchOptions {
     pub catch_up: bool,
     /// Zero: half an hour to an hour.
     pub timeout: Duration,
+    /// The tenant that is charged for the events that wait. It is empty for the server's own watches.
+    pub tenant: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,6 +151,7 @@ pub struct Cacher {
     prefix: String,
     state: Mutex<state::State>,
     snapshots: Mutex<snapshots::Snapshots>,
+    retention: Arc<Retention>,
     /// The cache's revision for those who wait for one; 0 while it is not loaded.
     reached: tokio::sync::watch::Sender<Revision>,
     /// Why the last load failed, if waiting is unlikely to help.
@@ -168,17 +173,28 @@ pub struct Cacher {
 
 impl Cacher {
     /// Costs nothing until the first read.
-    pub fn new(storage: Arc<dyn Storage>, kind: Arc<Kind>, stop: CancellationToken) -> Arc<Cacher> {
-        Cacher::timed(storage, kind, stop, TIMING)
+    pub fn new(
+        storage: Arc<dyn Storage>,
+        kind: Arc<Kind>,
+        retention: &Arc<Retention>,
+        stop: CancellationToken,
+    ) -> Arc<Cacher> {
+        Cacher::timed(storage, kind, retention, stop, TIMING)
     }
 
-    fn timed(storage: Arc<dyn Storage>, kind: Arc<Kind>, stop: CancellationToken, timing: Timing) -> Arc<Cacher> {
+    fn timed(
+        storage: Arc<dyn Storage>,
+        kind: Arc<Kind>,
+        retention: &Arc<Retention>,
+        stop: CancellationToken,
+        timing: Timing,
+    ) -> Arc<Cacher> {
         let history_bytes = if kind.is("coordination.k8s.io", "leases") {
             history::LEASE_BYTES_MAX
         } else {
             history::BYTES_MAX
         };
-        Arc::new(Cacher {
+        let cacher = Arc::new(Cacher {
             storage,
             prefix: keys::prefix(&kind),
             state: Mutex::new(state::State {
@@ -190,6 +206,7 @@ impl Cacher {
             stop,
             timing,
             snapshots: Mutex::default(),
+            retention: retention.clone(),
             reached: tokio::sync::watch::Sender::new(0),
             unreadable: tokio::sync::watch::Sender::new(None),
             failure: tokio::sync::watch::Sender::new(None),
@@ -201,7 +218,9 @@ impl Cacher {
             audience: Default::default(),
             backfill_floor: Default::default(),
             counts: Default::default(),
-        })
+        });
+        retention.register(&cacher);
+        cacher
     }
 
     /// An object as the cache has it, at `resource_version` or later (`0`: as it is).

@@ -23,7 +23,13 @@ fn fixture() -> Fixture {
 fn timed(timing: Timing) -> Fixture {
     let store = Arc::new(Memory::default());
     let pods = keelson_kinds::find("", "v1", "pods").unwrap();
-    let cacher = Cacher::timed(store.clone(), pods.clone(), CancellationToken::new(), timing);
+    let cacher = Cacher::timed(
+        store.clone(),
+        pods.clone(),
+        &Arc::default(),
+        CancellationToken::new(),
+        timing,
+    );
     Fixture { store, cacher }
 }
 

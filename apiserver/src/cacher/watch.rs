@@ -7,6 +7,7 @@ use super::state::State;
 use super::watchers::{Forms, Watcher};
 use super::{Cacher, EventType, Object, WatchEvent, WatchOptions};
 use keelson_machinery::status::ApiError;
+use keelson_stdx::fair::Tenant;
 use keelson_storage::Revision;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -127,6 +128,7 @@ impl Cacher {
         let known = initial.len() + past.as_ref().map_or(0, Vec::len);
         let watcher = Arc::new(Watcher {
             id: self.next_id.fetch_add(1, Ordering::Relaxed),
+            tenant: Tenant::named(&o.tenant),
             selection,
             after,
             capacity: known + QUEUE_MIN.max(state.objects.len() / OBJECTS_PER_QUEUED_EVENT),
@@ -152,6 +154,7 @@ impl Cacher {
             watcher.queue.lock().is_closed = true;
             Some(WatchEvent::Error(too_old(after, state.history.oldest)))
         };
+        state.connected.insert(watcher.id, watcher.clone());
         let is_of_node = o.backfill && (!watcher.is_wide() || state.objects.len() < QUEUE_MIN);
         let needs_bookmarks =
             !(o.backfill && watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some());
@@ -245,6 +248,10 @@ impl Watch {
             }
         }
         let event = ready!(self.watcher.queue.lock().poll(cx));
+        if matches!(event, Some(WatchEvent::Error(_))) {
+            // The last bookmark would say that the client has caught up.
+            self.ends_at = None;
+        }
         Poll::Ready(event.or_else(|| {
             Some(WatchEvent::Bookmark {
                 revision: self.ends_at.take()?,
@@ -281,6 +288,8 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.cacher.state.lock().watchers.remove(&self.watcher);
+        let mut state = self.cacher.state.lock();
+        state.watchers.remove(&self.watcher);
+        state.connected.remove(&self.watcher.id);
     }
 }

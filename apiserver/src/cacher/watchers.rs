@@ -6,6 +6,8 @@ use super::{EventType, WatchEvent};
 use bytes::Bytes;
 use keelson_kinds::stored::object::{Encodings, Object};
 use keelson_machinery::codec::wire::Records;
+use keelson_machinery::status::ApiError;
+use keelson_stdx::fair::Tenant;
 use keelson_storage::Revision;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
@@ -17,6 +19,7 @@ type Event = (EventType, Arc<Object>, Arc<Encodings>);
 /// What the cache and one watch share. A large cluster has hundreds of thousands, so an idle one has no buffer.
 pub(super) struct Watcher {
     pub id: u64,
+    pub tenant: Tenant,
     pub selection: Selection,
     /// Changes at or below are known to it.
     pub after: Revision,
@@ -31,11 +34,29 @@ pub(super) struct Queue {
     events: VecDeque<Event>,
     waker: Option<Waker>,
     pub is_closed: bool,
+    /// Whether events were dropped, and the client has not been told yet.
+    has_lost_events: bool,
 }
 
 impl Queue {
     pub fn len(&self) -> usize {
         self.events.len()
+    }
+
+    /// Returns the size of the events at or below a revision.
+    pub fn bytes_up_to(&self, revision: Revision) -> usize {
+        let older = self
+            .events
+            .iter()
+            .take_while(|(_, object, _)| object.revision <= revision);
+        older.map(|(_, object, _)| object.size_bytes()).sum()
+    }
+
+    /// Closes it, and replaces its events by an error. Returns whether it was open.
+    pub fn expire(&mut self) -> bool {
+        self.events = VecDeque::new();
+        self.has_lost_events = true;
+        !std::mem::replace(&mut self.is_closed, true)
     }
 
     /// `None` when it is closed and empty.
@@ -46,6 +67,10 @@ impl Queue {
                 object,
                 encodings,
             }));
+        }
+        if std::mem::take(&mut self.has_lost_events) {
+            let message = "too old resource version: the client has fallen too far behind; list again";
+            return Poll::Ready(Some(WatchEvent::Error(ApiError::gone(message))));
         }
         self.events = VecDeque::new();
         self.waker = Some(cx.waker().clone());

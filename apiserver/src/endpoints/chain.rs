@@ -26,6 +26,8 @@ struct FilterChain<'a> {
     info: &'a Arc<RequestInfo>,
     trail: Option<&'a Trail>,
     queue_report: QueueReport,
+    /// The tenant that is charged for the response until it has been sent.
+    recipient: Option<heavy::Tenant>,
     has_panicked: bool,
     began: Instant,
     span: Span,
@@ -44,7 +46,7 @@ impl Api {
             if let Some(console) = &self.access.console
                 && super::console::covers(request.uri().path())
             {
-                return Box::pin(console.serve(request)).await;
+                return Box::pin(console.serve(request, address)).await;
             }
             let mut response = self.observed(&peer, address, request).await;
             if self.access.console.is_some() {
@@ -70,6 +72,7 @@ impl Api {
             info: &info,
             trail: trail.as_deref(),
             queue_report: QueueReport::default(),
+            recipient: None,
             has_panicked: false,
             began,
             span: Span::default(),
@@ -84,9 +87,7 @@ impl Api {
         if let Some(trail) = &trail {
             response = trail.clone().respond(response, chain.ending()).await;
         }
-        if is_pretty && chain.is_own_document(&response) {
-            response = pretty::indent(response);
-        }
+        response = chain.prepare_body(response, is_pretty);
         let headers = response.headers_mut();
         headers.insert(&audit::ID_HEADER, id);
         chain.queue_report.add_headers(headers);
@@ -101,6 +102,22 @@ impl Api {
 }
 
 impl FilterChain<'_> {
+    /// Indents a response if that is wanted, and charges it to its tenant. Every route's response passes here.
+    fn prepare_body(&self, mut response: Response<Body>, is_pretty: bool) -> Response<Body> {
+        if let Some(tenant) = &self.recipient {
+            let first_frame = if self.info.is_long_running() {
+                heavy::FirstFrame::OnDemand
+            } else {
+                heavy::FirstFrame::Encoded
+            };
+            response = response.map(|body| tenant.limit_unsent(body, first_frame));
+        }
+        if is_pretty && self.is_own_document(&response) {
+            response = pretty::indent(response, self.recipient.as_ref());
+        }
+        response
+    }
+
     /// Whether the response is one document of this server, not a stream or the bytes of another server.
     fn is_own_document(&self, response: &Response<Body>) -> bool {
         let is_refused = response.status().as_u16() >= 400 && self.info.subresource != "proxy";
@@ -148,7 +165,14 @@ impl FilterChain<'_> {
                 "this request caused apiserver to panic. Look in the logs for details.",
             ))
         });
-        outcome.unwrap_or_else(|error| respond::error(&error, encoding))
+        let response = outcome.unwrap_or_else(|error| respond::error(&error, encoding));
+        if let Some(tenant) = &self.recipient
+            && self.info.is_read()
+            && let Err(refusal) = tenant.admit_response(response.body())
+        {
+            return respond::error(&refusal, encoding);
+        }
+        response
     }
 
     /// Passes the request through the filters, one stage a line.
@@ -167,6 +191,11 @@ impl FilterChain<'_> {
         let timeout = self.timeout()?;
         let report = &mut self.queue_report;
         let permit = flow_control.admit(info, &user, timeout, &self.span, report).await?;
+        // Within this process, nothing buffers a response ahead of its reader.
+        self.recipient = peer.connection.as_ref().and_then(|_| permit.limited_tenant());
+        if let Some(recipient) = self.recipient.as_ref().filter(|_| !info.is_read()) {
+            recipient.admit_write()?;
+        }
         let handler = authorize_and_dispatch(
             self.api.clone(),
             info.clone(),

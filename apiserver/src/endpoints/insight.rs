@@ -10,7 +10,6 @@ use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::Body;
 use keelson_insight::{GROUP, List, RESOURCES, Resource, VERSION};
 use keelson_machinery::meta;
-use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -37,11 +36,7 @@ pub async fn serve(
     let tenant = Tenant::current().ok_or_else(|| ApiError::internal("a request has no tenant"))?;
     let account = Arc::new(tenant.clone());
     let request = keelson_insight::Request::new(resource, info, user, account, list::selectors(info)?)?;
-    heavy::make_room(Size {
-        text_bytes: ROOM_BYTES,
-        ..Size::default()
-    })
-    .await?;
+    heavy::make_room_for_bytes(ROOM_BYTES).await?;
     // A tenant that leaves its responses unread gets no further ones.
     tenant.add_held_bytes(0)?;
     if is_erasure(info) {

@@ -27,6 +27,7 @@ mod resource_metrics;
 mod resources;
 mod respond;
 mod route;
+mod shared_encodings;
 mod tree_list;
 mod tree_stream;
 mod watch;
@@ -92,6 +93,7 @@ pub struct Api {
     pub(crate) flow_control: FlowControl,
     watches: open_watches::OpenWatches,
     projections: projections::Projections,
+    shared_encodings: shared_encodings::SharedEncodings,
     pub(crate) connections: keelson_net::Connections,
     request_timeout: Duration,
 }
@@ -119,6 +121,7 @@ impl Api {
             audit: Audit::start(&options.audit, &metrics.registry)?,
             watches: open_watches::OpenWatches::default(),
             projections: Default::default(),
+            shared_encodings: Default::default(),
             insight: Default::default(),
             connections: keelson_net::Connections::new(crate::server::CONNECTIONS_BASE),
             metrics,

@@ -1,6 +1,7 @@
 //! Indented JSON, for people who read responses with curl or a browser (upstream: `isPrettyPrint`).
 
 use super::negotiate::JSON;
+use crate::flow_control::heavy::Tenant;
 use bytes::{Buf, Bytes};
 use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderMap, Response};
@@ -40,20 +41,23 @@ pub fn document(value: &serde_json::Value) -> Response<Body> {
     super::respond::bytes(200, JSON, format!("{value:#}"))
 }
 
-/// Indents the body as Go does, if it is JSON.
-pub fn indent(mut response: Response<Body>) -> Response<Body> {
+/// Indents the body as Go does, if it is JSON. The indented copy is charged to `recipient`.
+pub fn indent(mut response: Response<Body>, recipient: Option<&Tenant>) -> Response<Body> {
     let content_type = response.headers().get(CONTENT_TYPE);
     if !content_type.is_some_and(|value| value.as_bytes().starts_with(JSON.as_bytes())) {
         return response;
     }
     response.headers_mut().remove(CONTENT_LENGTH);
     response.map(|body| {
-        Indented {
+        let indented = Indented {
             body,
             rest: Bytes::new(),
             indenter: Indenter::default(),
+        };
+        match recipient {
+            Some(tenant) => tenant.count_unsent(indented.boxed()),
+            None => indented.boxed(),
         }
-        .boxed()
     })
 }
 
@@ -122,6 +126,8 @@ impl http_body::Body for Indented {
         let (this, mut out) = (self.get_mut(), Vec::new());
         while out.is_empty() {
             if this.rest.is_empty() {
+                // The body may wait until its last frame is dropped.
+                this.rest = Bytes::new();
                 match ready!(Pin::new(&mut this.body).poll_frame(cx)) {
                     Some(Ok(frame)) => this.rest = frame.into_data().unwrap_or_default(),
                     end => return Poll::Ready(end),

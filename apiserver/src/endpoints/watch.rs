@@ -6,6 +6,7 @@ use super::negotiate::{Accept, Encoding, Form};
 use super::projections::Numbered;
 use super::resources::Call;
 use super::respond::{self, Direct};
+use super::shared_encodings::SharedEncodings;
 use crate::cacher::{EventType, Watch, WatchEvent, WatchOptions};
 use crate::flow_control::heavy::{self, Tenant};
 use crate::registry::size;
@@ -28,6 +29,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio_util::sync::WaitForCancellationFutureOwned;
+
+/// The unused capacity that an encoded event may keep.
+const SPARE_BYTES_MAX: usize = 8 << 10;
 
 pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
     let (labels, mut fields) = selectors(info)?;
@@ -65,6 +69,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         only_metadata: false,
         catch_up: info.query.flag(keelson_machinery::meta::CATCH_UP_PARAMETER),
         timeout,
+        tenant: String::new(),
     })
 }
 
@@ -75,6 +80,7 @@ struct Framer {
     wanted: Accept,
     direct: Option<Direct>,
     fields: Option<Numbered>,
+    shared_encodings: SharedEncodings,
     /// A Table's columns are told once.
     columns_told: bool,
 }
@@ -103,7 +109,15 @@ impl Framer {
                     self.resource.id,
                     self.fields.as_ref().map_or(0, |(number, _)| number << 3) | mark,
                 );
-                encodings.get_or_encode(key, || self.object(name, object))
+                let mut is_new = false;
+                let encoded = encodings.get_or_encode(key, || {
+                    is_new = true;
+                    self.object(name, object)
+                })?;
+                if is_new {
+                    self.shared_encodings.count(encodings, encoded.len());
+                }
+                Ok(encoded)
             }
             WatchEvent::Bookmark {
                 revision,
@@ -140,6 +154,10 @@ impl Framer {
             };
             codec::project_to_json(direct.type_id, &message, view, &mut out).map_err(damaged)?;
             out.extend_from_slice(b"}\n");
+            // Only its length is charged while it waits.
+            if out.capacity() - out.len() > SPARE_BYTES_MAX {
+                out.shrink_to_fit();
+            }
             return Ok(out.into());
         }
         if self.wanted.form == Form::Object && self.resource.custom().is_some() {
@@ -234,11 +252,13 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
             registry.watch_token(),
         ));
     }
+    options.tenant = heavy::tenant(&call.user.name).to_owned();
     let events = cacher.watch(options).await?;
     let backlog = crate::flow_control::pacing::Backlog(events.backlog());
     let framer = Framer {
         direct,
         fields,
+        shared_encodings: call.api.shared_encodings.clone(),
         resource: r.clone(),
         wanted,
         columns_told: false,

@@ -1,5 +1,6 @@
 //! Watches and pod logs over WebSocket, which browsers need. A watch sends one message for each event.
 
+use crate::flow_control::heavy::{FirstFrame, Tenant};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::StreamExt;
 use http::header::{self, HeaderMap, HeaderValue};
@@ -107,7 +108,12 @@ pub fn carry(
     out.insert(header::SEC_WEBSOCKET_ACCEPT, accept);
     let (content, protocol) = negotiate(headers, &response)?;
     out.extend(protocol.map(|name| (header::SEC_WEBSOCKET_PROTOCOL, name)));
-    tokio::spawn(crate::audit::extend(run(upgrade, response.into_body(), content)));
+    let mut body = response.into_body();
+    if let Some(tenant) = Tenant::current().filter(|tenant| !tenant.is_exempt()) {
+        tenant.admit_response(&body)?;
+        body = tenant.limit_unsent(body, FirstFrame::OnDemand);
+    }
+    tokio::spawn(crate::audit::extend(run(upgrade, body, content)));
     Ok(answer)
 }
 

@@ -3,19 +3,25 @@
 //! Seats limit how many lists run. But a few dozen lists that are always ready to encode would still delay each step of every
 //! other request by a whole round of them. So lists take turns, and turns are granted only after the runtime has run its
 //! other tasks and polled its sockets. Nobody holds a turn, so a client that stops reading blocks no other client.
+//!
+//! Such a client does hold its seats and a snapshot of the objects, so its response is broken off after a while.
 
 use super::fairness::Seats;
 use bytes::Bytes;
 use http::Response;
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use http_body_util::BodyExt;
+use keelson_api_common::limits::STALLED_TIME_MAX;
 use keelson_client::Body;
-use keelson_client::transport::BoxError;
+use keelson_client::transport::{BoxError, empty};
+use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
 
 /// The bytes of a response that are encoded in one turn.
 const TURN_BYTES: usize = 64 << 10;
@@ -76,25 +82,56 @@ impl Pacer {
             return response;
         };
         self.backlog_count.fetch_add(1, Ordering::Relaxed);
-        let backlog = Some(BacklogProgress {
-            pacer: self.clone(),
-            turn: None,
-            frames_left: frames,
-            bytes_since_turn: 0,
-            _seats: seats,
-        });
-        response.map(|body| PacedBody { body, backlog }.boxed())
+        response.map(|body| {
+            let progress = Arc::new(Mutex::new(Some(BacklogProgress {
+                body,
+                pacer: self.clone(),
+                turn: None,
+                frames_left: frames,
+                bytes_since_turn: 0,
+                unread_since: Some(Instant::now()),
+                _seats: seats,
+            })));
+            let watchdog = tokio::spawn(drop_when_stalled(progress.clone())).abort_handle();
+            PacedBody::Backlog { progress, watchdog }.boxed()
+        })
     }
 }
 
 /// The state of a response that has not sent its whole [`Backlog`] yet.
 struct BacklogProgress {
+    body: Body,
     pacer: Pacer,
     /// The turn that the response waits for.
     turn: Option<oneshot::Receiver<()>>,
     frames_left: usize,
     bytes_since_turn: usize,
+    /// The time of the last frame, or `None` if the client has asked for the next.
+    unread_since: Option<Instant>,
     _seats: Option<Seats>,
+}
+
+impl BacklogProgress {
+    fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        self.unread_since = None;
+        // A single list needs no turns, because it leaves the other threads free.
+        let is_alone = self.pacer.backlog_count.load(Ordering::Relaxed) <= 1;
+        if self.bytes_since_turn >= TURN_BYTES && !is_alone {
+            let turn = self.turn.get_or_insert_with(|| self.pacer.request_turn());
+            let _ = ready!(Pin::new(turn).poll(context));
+            self.turn = None;
+            self.bytes_since_turn = 0;
+        }
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if let Some(Ok(frame)) = &frame {
+            self.frames_left -= 1;
+            self.bytes_since_turn += frame.data_ref().map_or(0, Bytes::len);
+            self.unread_since = Some(Instant::now());
+        } else {
+            self.frames_left = 0;
+        }
+        Poll::Ready(frame)
+    }
 }
 
 impl Drop for BacklogProgress {
@@ -103,35 +140,54 @@ impl Drop for BacklogProgress {
     }
 }
 
-struct PacedBody {
-    body: Body,
-    backlog: Option<BacklogProgress>,
+/// The progress that a body shares with its watchdog. It is `None` once the response has been broken off.
+type SharedProgress = Arc<Mutex<Option<BacklogProgress>>>;
+
+/// Drops a response whose client has stopped reading. It needs a task, because nobody polls such a body.
+async fn drop_when_stalled(progress: SharedProgress) {
+    let mut unread_for = std::time::Duration::ZERO;
+    while unread_for < STALLED_TIME_MAX {
+        tokio::time::sleep(STALLED_TIME_MAX - unread_for).await;
+        let unread_since = progress.lock().as_ref().and_then(|progress| progress.unread_since);
+        unread_for = unread_since.map(|time| time.elapsed()).unwrap_or_default();
+    }
+    progress.lock().take();
+}
+
+enum PacedBody {
+    Backlog {
+        progress: SharedProgress,
+        watchdog: AbortHandle,
+    },
+    Rest(Body),
+}
+
+impl Drop for PacedBody {
+    fn drop(&mut self) {
+        if let PacedBody::Backlog { progress, watchdog } = self {
+            watchdog.abort();
+            progress.lock().take();
+        }
+    }
 }
 
 impl http_body::Body for PacedBody {
     type Data = Bytes;
     type Error = BoxError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let this = &mut *self;
-        let Some(backlog) = &mut this.backlog else {
-            return Pin::new(&mut this.body).poll_frame(cx);
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        let mut locked = match &mut *self {
+            PacedBody::Rest(body) => return Pin::new(body).poll_frame(context),
+            PacedBody::Backlog { progress, .. } => progress.lock(),
         };
-        // A single list needs no turns, because it leaves the other threads free.
-        let is_alone = backlog.pacer.backlog_count.load(Ordering::Relaxed) <= 1;
-        if backlog.bytes_since_turn >= TURN_BYTES && !is_alone {
-            let turn = backlog.turn.get_or_insert_with(|| backlog.pacer.request_turn());
-            let _ = ready!(Pin::new(turn).poll(cx));
-            backlog.turn = None;
-            backlog.bytes_since_turn = 0;
-        }
-        let frame = ready!(Pin::new(&mut this.body).poll_frame(cx));
-        match &frame {
-            Some(Ok(frame)) if backlog.frames_left > 1 => {
-                backlog.frames_left -= 1;
-                backlog.bytes_since_turn += frame.data_ref().map_or(0, Bytes::len);
-            }
-            _ => this.backlog = None,
+        let Some(progress) = locked.as_mut() else {
+            return Poll::Ready(Some(Err("the client has stopped reading the response".into())));
+        };
+        let frame = ready!(progress.poll_frame(context));
+        let rest = (progress.frames_left == 0).then(|| std::mem::replace(&mut progress.body, empty()));
+        drop(locked);
+        if let Some(body) = rest {
+            *self = PacedBody::Rest(body);
         }
         Poll::Ready(frame)
     }
@@ -148,6 +204,19 @@ mod tests {
         let mut response = Response::new(StreamBody::new(futures::stream::iter(frames)).boxed());
         response.extensions_mut().insert(Backlog(usize::MAX));
         pacer.pace(response, None).into_body()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_list_is_broken_off_only_if_its_client_stops_reading() {
+        let pacer = Pacer::start();
+        let mut list = long_list(&pacer);
+        for _ in 0..3 {
+            tokio::time::sleep(STALLED_TIME_MAX * 9 / 10).await;
+            assert!(list.frame().await.is_some_and(|frame| frame.is_ok()));
+        }
+        tokio::time::sleep(STALLED_TIME_MAX * 11 / 10).await;
+        assert_eq!(pacer.backlog_count.load(Ordering::Relaxed), 0);
+        assert!(list.frame().await.is_some_and(|frame| frame.is_err()));
     }
 
     #[tokio::test]

@@ -2,7 +2,7 @@
 
 use super::FlowControl;
 use super::fairness::{Schema, Seats};
-use super::heavy::{self, RequestFuture, RequestLimits};
+use super::heavy::{self, RequestFuture, RequestLimits, Tenant};
 use super::lease_renewals::RenewalPermit;
 use http::{HeaderMap, HeaderValue, Response};
 use keelson_client::Body;
@@ -33,6 +33,11 @@ impl Permit<'_> {
     /// Returns whether the request's handler must call [`FlowControl::wait_for_list_turn`] before it starts to list.
     pub fn is_long_list(&self) -> bool {
         self.listed_bytes > SHORT_LIST_BYTES_MAX
+    }
+
+    /// Returns the request's tenant, or `None` if the request is exempt.
+    pub fn limited_tenant(&self) -> Option<Tenant> {
+        (!self.limits.is_exempt).then(|| Tenant::new(self.flow_control.lanes.clone(), self.limits.clone()))
     }
 
     /// Runs the request's handler in its tenant's lane and within its timeout, and paces the response.

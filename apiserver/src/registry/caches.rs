@@ -1,6 +1,6 @@
 //! The watch caches of custom kinds, which come and go with their definitions.
 
-use crate::cacher::Cacher;
+use crate::cacher::{Cacher, Retention};
 use crate::catalogue::Catalogue;
 use keelson_kinds::Kind;
 use keelson_storage::Storage;
@@ -10,8 +10,10 @@ use std::sync::Arc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// By the kind's id: a changed definition makes new kinds, and with them new caches.
-#[derive(Default)]
-pub(super) struct CustomCaches(Mutex<State>);
+pub(super) struct CustomCaches {
+    state: Mutex<State>,
+    retention: Arc<Retention>,
+}
 
 #[derive(Default)]
 struct State {
@@ -20,14 +22,19 @@ struct State {
 }
 
 impl CustomCaches {
+    pub fn new(retention: Arc<Retention>) -> CustomCaches {
+        let state = Mutex::default();
+        CustomCaches { state, retention }
+    }
+
     /// The cache of a kind, made at its first use.
     pub fn get(&self, kind: &Arc<Kind>, storage: &Arc<dyn Storage>, stop: &CancellationToken) -> Arc<Cacher> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if let Some((cache, _)) = state.caches.get(&kind.id) {
             return cache.clone();
         }
         let stop = stop.child_token();
-        let cache = Cacher::new(storage.clone(), kind.clone(), stop.clone());
+        let cache = Cacher::new(storage.clone(), kind.clone(), &self.retention, stop.clone());
         // A request may have begun before its kind was replaced: what it reads with ends by itself when it is idle.
         if state.served.contains(&kind.id) {
             state.caches.insert(kind.id, (cache.clone(), stop.drop_guard()));
@@ -42,7 +49,7 @@ impl CustomCaches {
             .filter(|k| k.custom().is_some())
             .map(|k| k.id)
             .collect();
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.caches.retain(|id, _| served.contains(id));
         state.served = served;
     }

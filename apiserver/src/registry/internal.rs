@@ -249,6 +249,7 @@ impl Registry {
                 only_metadata: false,
                 catch_up: false,
                 timeout: FEED_TIMEOUT,
+                tenant: String::new(),
             };
             let Ok(cacher) = self.cacher(resource) else {
                 return Some(());

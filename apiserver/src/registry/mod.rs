@@ -140,6 +140,7 @@ impl Registry {
         metrics: keelson_metrics::Registry,
         stop: CancellationToken,
     ) -> Arc<Self> {
+        let retention = Arc::default();
         let mut cachers = HashMap::new();
         for kind in keelson_kinds::built_in()
             .iter()
@@ -148,7 +149,7 @@ impl Registry {
         {
             cachers.insert(
                 kind.storage_prefix.clone(),
-                Cacher::new(storage.clone(), kind.clone(), stop.clone()),
+                Cacher::new(storage.clone(), kind.clone(), &retention, stop.clone()),
             );
         }
         let draining = stop.child_token();
@@ -161,7 +162,7 @@ impl Registry {
             sources: Mutex::default(),
             served: Notify::new(),
             cachers: Opaque::new(cachers),
-            custom: Opaque::new(CustomCaches::default()),
+            custom: Opaque::new(CustomCaches::new(retention)),
             own_writes: Default::default(),
             allocators,
             metrics,

@@ -22,7 +22,7 @@ mod thread_pool;
 pub mod tls;
 
 pub use accept::{accept, serve_bounded};
-pub use connections::{Connection, Connections};
+pub use connections::{Connection, Connections, host_prefix};
 pub use every_second::{EverySecond, log_unauthenticated};
 pub use gather::{Gather, Gathered, gather};
 pub use open_files::raise_open_files;

@@ -304,6 +304,11 @@ pub struct Encodings(Mutex<SmallVec<[(EncodingKey, Bytes); 2]>>);
 pub type EncodingKey = (u64, u64);
 
 impl Encodings {
+    /// Drops all encoded forms. The next watcher that needs one encodes it again.
+    pub fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// `encode` runs under a lock of this event alone, so that it runs once.
     pub fn get_or_encode<E>(&self, key: EncodingKey, encode: impl FnOnce() -> Result<Bytes, E>) -> Result<Bytes, E> {
         let mut forms = self.0.lock();

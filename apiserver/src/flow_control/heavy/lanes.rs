@@ -7,6 +7,7 @@
 //! requests are heavy.
 use super::RequestLimits;
 use super::busy::BusyTenants;
+use super::unsent::UnsentBytes;
 use super::writes::WriteBudget;
 use crate::flow_control::pacing::Pacer;
 use keelson_api_common::limits::{
@@ -56,6 +57,7 @@ pub(super) struct Lane {
     /// The number of its heavy requests.
     pub requests: Gauge,
     pub writes: WriteBudget,
+    pub unsent: UnsentBytes,
     /// The time at which its long polls are paid for, in microseconds since [`Lanes::epoch`].
     paid_at: AtomicU64,
 }
@@ -142,6 +144,7 @@ impl Lanes {
             share: Share::new(self.tenant_threads * if limits.is_exempt { 2 } else { 1 }, 1),
             requests: Gauge::default(),
             writes: WriteBudget::default(),
+            unsent: UnsentBytes::default(),
             paid_at: AtomicU64::new(0),
         });
         tenants.insert(limits.tenant.clone(), lane.clone());

@@ -2,9 +2,9 @@
 //!
 //! A request waits only while it holds no tree, so no two wait for each other. Nobody waits to read a body: in HTTP/2 an
 //! unread body would use up the connection's window, which the admitted requests need.
-use super::{Lane, POLL_SLICE, RunningRequest, move_off, overloaded};
+use super::{Lane, POLL_SLICE, RunningRequest, Tenant, move_off, overloaded};
 use bytes::Bytes;
-use keelson_api_common::limits::{LIGHT_BYTES_MAX, LIGHT_TEXT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
+use keelson_api_common::limits::{LIGHT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use std::sync::Arc;
@@ -13,6 +13,8 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// A tree may still grow while the other requests hold up to this multiple of the room for trees.
 const OVERDRAFT_FACTOR: usize = 2;
+/// The copies of an object's text that a write holds besides its tree: in the old version, and in the encodings of both.
+const FURTHER_TEXT_COPIES: usize = 3;
 
 /// The memory that one request holds. Of its body and its stored objects, only the largest counts.
 #[derive(Default)]
@@ -85,8 +87,15 @@ impl Drop for UnsentBody {
 /// Waits until the current request may build a tree of this size. A large one is built off the shared threads.
 pub async fn make_room(size: Size) -> Result<(), ApiError> {
     let bytes = size.memory_bytes();
-    let is_large = bytes > LIGHT_TREE_BYTES_MAX || size.text_bytes > LIGHT_TEXT_BYTES_MAX;
-    let Some(request) = is_large.then(current).flatten() else {
+    if bytes <= LIGHT_TREE_BYTES_MAX && size.text_bytes <= LIGHT_BYTES_MAX {
+        return Ok(());
+    }
+    make_room_for_bytes(bytes + FURTHER_TEXT_COPIES * size.text_bytes).await
+}
+
+/// Makes the current request heavy, and waits until it has this much of its tenant's room.
+pub async fn make_room_for_bytes(bytes: usize) -> Result<(), ApiError> {
+    let Some(request) = current() else {
         return Ok(());
     };
     move_off().await;
@@ -99,6 +108,19 @@ pub async fn make_room(size: Size) -> Result<(), ApiError> {
         request.held.lock().room.push(room.map_err(ApiError::internal)?);
     }
     request.grow(bytes, false)
+}
+
+/// Waits until the current request may copy any number of objects from the store, and returns whom to charge for them.
+///
+/// Their size is not known in advance, so such requests of one tenant run one at a time. Fails with 429 while the tenant
+/// holds too much.
+pub async fn wait_to_copy() -> Result<Option<Tenant>, ApiError> {
+    let Some(tenant) = Tenant::current().filter(|tenant| !tenant.is_exempt()) else {
+        return Ok(None);
+    };
+    make_room_for_bytes(TENANT_TREE_BYTES_MAX).await?;
+    tenant.add_held_bytes(0)?;
+    Ok(Some(tenant))
 }
 
 /// Counts a tree that the current request has built, and that defaults or a patch may have made larger than expected.

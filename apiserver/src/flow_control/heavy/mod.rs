@@ -3,7 +3,7 @@
 //! Every request runs in [`Lanes::run`]. It starts on the thread that received it, and most requests end there. A request is
 //! heavy if it has a large object (`memory`), or if its tenant's requests have recently computed for a long time (`clock`).
 //! A heavy request is polled on blocking threads, and the tenants take turns at those (`lanes`). Light requests take turns
-//! too if their tenant sends very many of them (`busy`).
+//! too if their tenant sends very many of them (`busy`). A response counts until its client has taken it (`unsent`).
 //!
 //! Long loops count their steps (`keelson_machinery::work`), and reach a checkpoint every few thousand steps. At a checkpoint
 //! a request ends if its deadline has passed or its client has disconnected. A request that turns out to be heavy in the
@@ -14,11 +14,13 @@ mod clock;
 mod lanes;
 mod memory;
 mod tenant;
+mod unsent;
 mod writes;
 
 pub use lanes::Lanes;
-pub use memory::{hold, make_room, resize, until_sent};
+pub use memory::{hold, make_room, make_room_for_bytes, resize, until_sent, wait_to_copy};
 pub use tenant::Tenant;
+pub use unsent::FirstFrame;
 pub use writes::wait_to_store;
 
 use crate::audit;

@@ -22,6 +22,12 @@ pub struct Tenant {
 }
 
 impl Tenant {
+    /// Returns the tenant of a request that has these limits.
+    pub(in crate::flow_control) fn new(lanes: Arc<Lanes>, limits: RequestLimits) -> Tenant {
+        let lane = OnceLock::new();
+        Tenant { lanes, limits, lane }
+    }
+
     /// Returns the tenant of the current request.
     pub fn current() -> Option<Tenant> {
         let from_slice = |slice: &PollSlice| Tenant {
@@ -37,7 +43,12 @@ impl Tenant {
         &self.limits.tenant
     }
 
-    fn lane(&self) -> &Arc<Lane> {
+    /// Returns whether flow control never refuses the request.
+    pub fn is_exempt(&self) -> bool {
+        self.limits.is_exempt
+    }
+
+    pub(super) fn lane(&self) -> &Arc<Lane> {
         self.lane.get_or_init(|| self.lanes.lane(&self.limits))
     }
 
@@ -56,6 +67,11 @@ impl Tenant {
     /// Stops counting bytes that [`Tenant::add_held_bytes`] has counted.
     pub fn remove_held_bytes(&self, bytes: usize) {
         self.lane().share.bytes.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    /// Counts bytes against the tenant until their last reference is dropped.
+    pub fn count_until_dropped(&self, bytes: Bytes) -> Bytes {
+        count_until_sent(bytes, self.lane().clone())
     }
 
     /// Runs a piece of a stream's work like a request.
@@ -77,7 +93,7 @@ impl Tenant {
                     Poll::Pending => woken.0.notified().await,
                     Poll::Ready(None) => return Ok(None),
                     Poll::Ready(Some(piece)) => {
-                        let piece = count_until_sent(piece?, tenant.lane().clone());
+                        let piece = tenant.count_until_dropped(piece?);
                         return Ok(Some((piece, (tenant, body, woken))));
                     }
                 }

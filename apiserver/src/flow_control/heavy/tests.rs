@@ -188,3 +188,37 @@ async fn another_tenant_passes_a_flood_of_light_requests() {
     assert!(place.clone().is_ok_and(|place| place < FLOOD / 2), "{place:?}");
     flood.iter().for_each(JoinHandle::abort);
 }
+
+#[tokio::test(start_paused = true)]
+async fn streams_wait_for_their_clients_then_for_their_tenant_and_give_up_in_the_end() {
+    use futures::FutureExt;
+    use http_body_util::{BodyExt, StreamBody};
+    use keelson_api_common::limits::{TENANT_READ_AHEAD_BYTES_MAX, TENANT_UNSENT_BYTES_MAX};
+    const FRAME_BYTES: usize = 1 << 20;
+    let lanes = Lanes::new(&Registry::default());
+    let current = async { Ok(Tenant::current().unwrap()) };
+    let tenant = finish(start(&lanes, "a", None, current)).await.unwrap();
+    let open_stream = || {
+        let frames = futures::stream::repeat_with(|| Ok(http_body::Frame::data(vec![0; FRAME_BYTES].into())));
+        tenant.limit_unsent(BodyExt::boxed(StreamBody::new(frames)), FirstFrame::OnDemand)
+    };
+
+    let mut first = open_stream();
+    let mut unsent: Vec<_> = std::iter::from_fn(|| first.frame().now_or_never()).take(100).collect();
+    assert_eq!(unsent.len(), TENANT_READ_AHEAD_BYTES_MAX / FRAME_BYTES);
+    unsent.extend(std::iter::from_fn(|| open_stream().frame().now_or_never()).take(100));
+    assert_eq!(unsent.len(), TENANT_UNSENT_BYTES_MAX / FRAME_BYTES);
+    assert!(open_stream().frame().await.unwrap().is_err());
+
+    let mut readers = tokio::task::JoinSet::new();
+    for _ in 0..20 {
+        let mut stream = open_stream();
+        readers.spawn(async move { stream.frame().await.unwrap().is_ok() });
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(readers.try_join_next().is_none());
+    unsent.pop();
+    assert_eq!(readers.join_all().await, [true; 20]);
+    unsent.clear();
+    assert!(first.frame().now_or_never().is_some());
+}

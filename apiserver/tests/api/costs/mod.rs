@@ -1,5 +1,6 @@
 //! Every cost that a client chooses has a bound: depth, size, and products of lists.
 mod long_lists;
+mod unread;
 
 use super::harness::{Answer, Cluster, JSON, PROTOBUF, User};
 use super::*;
@@ -37,7 +38,7 @@ fn binding(name: &str, role: &str, subjects: Vec<Value>) -> Value {
 /// A user who manages the namespace `default`, but may not escalate.
 async fn manager(cluster: &Cluster, name: &str) -> User {
     let rules = json!([{
-        "verbs": ["get", "list", "create", "update", "patch", "delete"],
+        "verbs": ["get", "list", "watch", "create", "update", "patch", "delete"],
         "apiGroups": ["", "apps", "rbac.authorization.k8s.io", "example.com"],
         "resources": ["*"],
     }]);

@@ -9,7 +9,8 @@ use keelson_client::Body;
 /// What limits the cost of a route.
 #[derive(Clone, Copy)]
 enum Cost {
-    /// It reads or writes objects, whose sizes and trees the registry charges. The module `costs` tests that.
+    /// It reads or writes objects, whose sizes and trees the registry charges. The module `costs` tests that, also
+    /// with clients that never read.
     Objects,
     /// It holds one of the tenant's places for streams, and a buffer of a fixed size.
     Stream,

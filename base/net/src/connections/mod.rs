@@ -5,6 +5,8 @@
 
 mod table;
 
+pub use table::host_prefix;
+
 use crate::client::BoxError;
 use crate::http::Activity;
 use parking_lot::Mutex;

@@ -15,11 +15,20 @@ const LOOPBACK_DIVISOR: usize = 8;
 /// How many of an owner's oldest connections are searched for one without a request in flight.
 const IDLE_SEARCH_MAX: usize = 64;
 
+/// Returns what identifies a client that has no name: its IPv4 address, or the /64 of its IPv6 address, because one host
+/// often has all of that.
+pub fn host_prefix(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        ipv4 => ipv4,
+    }
+}
+
 /// Whom a connection counts for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Owner {
     Loopback,
-    /// An IPv4 address, or the /64 of an IPv6 address: one host often has all of that.
+    /// The [`host_prefix`] of a client.
     Address(IpAddr),
     User(Arc<str>),
     Administrator,
@@ -27,10 +36,10 @@ pub(super) enum Owner {
 
 impl Owner {
     fn from_address(ip: IpAddr) -> Owner {
-        match ip {
-            _ if ip.is_loopback() => Owner::Loopback,
-            IpAddr::V4(_) => Owner::Address(ip),
-            IpAddr::V6(ip) => Owner::Address(Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into()),
+        if ip.is_loopback() {
+            Owner::Loopback
+        } else {
+            Owner::Address(host_prefix(ip))
         }
     }
 
