@@ -24,6 +24,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     keelson_allocator::begin_with_small_pages();
+    keelson_allocator::limit_system_arenas();
     #[cfg(feature = "seeded-bugs")]
     keelson_bugs::planted();
     keelson_net::raise_open_files();

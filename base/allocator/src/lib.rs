@@ -38,10 +38,27 @@ pub fn begin_with_small_pages() {
     }
 }
 
-/// Returns the free pages of the system's allocator to the kernel. That allocator holds buffers and all of RocksDB.
+/// Gives the system's allocator one arena for each processor. Call it before any thread starts.
+///
+/// glibc's default is eight for each. Work moves between many threads, and each arena keeps the memory of its own peak.
+pub fn limit_system_arenas() {
+    #[cfg(target_env = "gnu")]
+    if let Ok(Ok(processors)) = std::thread::available_parallelism().map(|count| count.get().try_into()) {
+        // SAFETY: it only sets a limit, which glibc reads when a thread first allocates.
+        unsafe { libc::mallopt(libc::M_ARENA_MAX, processors) };
+    }
+}
+
+unsafe extern "C" {
+    /// Purges mimalloc's free pages. With `force` it does not wait until they have been free for a second.
+    safe fn mi_collect(force: bool);
+}
+
+/// Returns the free pages of both allocators to the kernel. The system's allocator holds buffers and all of RocksDB.
 ///
 /// By itself, glibc releases only the end of each of its heaps, so one live block keeps all the free ones below it.
 pub fn release_free_pages() {
+    mi_collect(true);
     #[cfg(target_env = "gnu")]
     // SAFETY: it has no preconditions, and touches only free blocks.
     unsafe {
