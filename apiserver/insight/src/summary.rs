@@ -92,12 +92,19 @@ pub async fn namespaces(view: &View) -> Result<List> {
     for namespace in view.unchecked().objects(built_in("namespaces")?, "", "").await? {
         work::step(100);
         let name = &namespace.meta.name;
-        let mut is_visible =
-            view.may_list("", "namespaces", "").await || view.may("get", "", "namespaces", name, name).await;
-        for (group, plural) in USUAL {
-            is_visible = is_visible || view.may_list(group, plural, name).await;
+        if sees_namespace(view, name).await {
+            list.items.push(item("", name, json!({})));
         }
-        list.items.extend(is_visible.then(|| item("", name, json!({}))));
     }
     Ok(list)
+}
+
+/// Returns whether the user may read a namespace, or list one of the usual kinds in it.
+pub async fn sees_namespace(view: &View, name: &str) -> bool {
+    let mut is_visible =
+        view.may_list("", "namespaces", "").await || view.may("get", "", "namespaces", name, name).await;
+    for (group, plural) in USUAL {
+        is_visible = is_visible || view.may_list(group, plural, name).await;
+    }
+    is_visible
 }

@@ -18,7 +18,7 @@ use keelson_machinery::{codec, meta, time, work};
 use keelson_storage::Revision;
 use prost::Message;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 /// The size as trees of the objects that one response is made of. A page ends with the change that exceeds it.
@@ -83,7 +83,9 @@ pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<L
         (from, to) => List::from_iter([reader.compare(from, to).await?]),
     };
     let owner = (!reader.namespace.is_empty()).then(|| shares::owner(reader.namespace, ""));
-    let gaps = journal.gaps(&reader.rings(), owner, reader.since).await?;
+    let hidden = reader.owners_with_hidden_gaps(&list).await?;
+    let is_wanted = |loser| owner.is_none_or(|owner| owner == loser) && !hidden.contains(&loser);
+    let gaps = journal.gaps(&reader.rings(), is_wanted, reader.since).await?;
     for gap in gaps.iter().rev() {
         let from = gap
             .from
@@ -131,6 +133,36 @@ impl<'a> Reader<'a> {
             first_revisions: HashMap::new(),
             unpacked: Vec::new(),
         })
+    }
+
+    /// Returns the namespaces that have gaps, and of which the user sees nothing. Their gaps would reveal their activity.
+    async fn owners_with_hidden_gaps(&self, list: &List) -> Result<HashSet<shares::Owner>> {
+        let view = self.view;
+        let mut hidden = HashSet::new();
+        if view.may_list("", "namespaces", "").await {
+            return Ok(hidden);
+        }
+        let losers = self.journal.owners_with_gaps().await?;
+        if losers.is_empty() {
+            return Ok(hidden);
+        }
+        for namespace in view.unchecked().objects(built_in("namespaces")?, "", "").await? {
+            work::step(10);
+            let name = &namespace.meta.name;
+            let owner = shares::owner(name, "");
+            if !losers.contains(&owner) || list.items.iter().any(|change| meta::namespace(change) == name) {
+                continue;
+            }
+            let mut is_visible = crate::summary::sees_namespace(view, name).await;
+            if let Some([group, resource, _]) = &self.kind {
+                is_visible |= view.may_list(group, resource, name).await;
+                is_visible |= view.may("get", group, resource, name, self.request.text("name")).await;
+            }
+            if !is_visible {
+                hidden.insert(owner);
+            }
+        }
+        Ok(hidden)
     }
 
     pub fn rings(&self) -> Vec<&'static Ring> {

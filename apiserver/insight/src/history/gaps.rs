@@ -6,7 +6,7 @@ use super::shares::Owner;
 use jiff::Timestamp;
 use keelson_storage::{Error, Guarded, keys};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 /// Beyond this, the two oldest become one.
 const GAPS_MAX: usize = 64;
@@ -128,10 +128,10 @@ impl Coverage {
         }
     }
 
-    /// Returns the newest entry that a ring has lost of an owner, or of any.
-    fn trimmed_until(&self, ring: &str, wanted: Option<Owner>) -> Option<Timestamp> {
+    /// Returns the newest entry that a ring has lost of the wanted owners.
+    fn trimmed_until(&self, ring: &str, is_wanted: impl Fn(Owner) -> bool) -> Option<Timestamp> {
         let owners = self.trimmed_owners.get(ring).into_iter().flatten();
-        let of_owners = owners.filter(|(owner, _)| wanted.is_none_or(|wanted| wanted == **owner));
+        let of_owners = owners.filter(|(owner, _)| is_wanted(**owner));
         of_owners
             .map(|(_, until)| until)
             .chain(self.trimmed.get(ring))
@@ -239,11 +239,20 @@ impl Journal {
             .collect())
     }
 
-    /// The gaps of these rings after `since`, for one owner or for all.
+    /// Returns the owners that have gaps of their own.
+    pub(super) async fn owners_with_gaps(&self) -> Result<HashSet<Owner>, Error> {
+        let (coverage, _) = self.coverage().await?;
+        let mut owners: HashSet<Owner> = coverage.gaps.iter().filter_map(|gap| gap.owner).collect();
+        owners.extend(coverage.trimmed_owners.values().flat_map(BTreeMap::keys));
+        owners.extend(self.queue.lock().lost.keys().flatten());
+        Ok(owners)
+    }
+
+    /// Returns the gaps of these rings after `since` that concern everybody or a wanted owner.
     pub(super) async fn gaps(
         &self,
         rings: &[&Ring],
-        wanted: Option<Owner>,
+        is_wanted: impl Fn(Owner) -> bool,
         since: Option<Timestamp>,
     ) -> Result<Vec<Gap>, Error> {
         let (mut coverage, _) = self.coverage().await?;
@@ -261,7 +270,7 @@ impl Journal {
             let reason = format!("older entries of {} have made room", ring.name);
             gaps.extend(
                 coverage
-                    .trimmed_until(ring.name, wanted)
+                    .trimmed_until(ring.name, &is_wanted)
                     .map(|to| Gap::until(to, reason)),
             );
         }
@@ -280,14 +289,7 @@ impl Journal {
                 .iter()
                 .map(|(owner, times)| Gap::lost(*owner, *times)),
         );
-        gaps.retain_mut(|gap| {
-            let is_of_other = gap
-                .owner
-                .take()
-                .zip(wanted)
-                .is_some_and(|(owner, wanted)| owner != wanted);
-            !is_of_other && Some(gap.to) >= since
-        });
+        gaps.retain_mut(|gap| gap.owner.take().is_none_or(&is_wanted) && Some(gap.to) >= since);
         Ok(gaps)
     }
 }

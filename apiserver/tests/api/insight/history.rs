@@ -246,6 +246,14 @@ async fn in_every_ring_only_the_namespace_that_holds_the_most_loses_entries() {
     for ring in ["of edits", "of activity", "of events"] {
         assert!(gaps.contains(ring), "{gaps}");
     }
+    for (namespace, sees_gaps) in [("default", true), ("quiet", false)] {
+        let viewer = user_with(&cluster, namespace, &format!("viewer-of-{namespace}"), view_rule()).await;
+        viewer.until_code(&format!("{NAMESPACES}/{namespace}/pods"), 200).await;
+        for path in ["changes", "namespaces/default/changes"] {
+            let gaps = list(&viewer, path).await["gaps"].take();
+            assert_eq!(gaps != json!([]), sees_gaps, "{namespace} {path}: {gaps}");
+        }
+    }
     assert!(blocks(&cluster).await.iter().map(|kv| kv.value.len()).sum::<usize>() < BOUND);
 }
 
