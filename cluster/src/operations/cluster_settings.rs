@@ -68,7 +68,7 @@ pub async fn publish(admin: &Client, keys: &Pki, settings: &ClusterSettings) -> 
 pub fn verify(ca_pem: &[u8], data: &Value) -> Result<ClusterSettings> {
     if signature::verify(ca_pem, text(&data["signature"])) != Some(SettingsStatement::about(data)) {
         return Err(Failure::new(format!(
-            "ConfigMap kube-system/{NAME} is not signed by a control-plane node of this cluster"
+            "ConfigMap kube-system/{NAME} is missing, or is not signed by a control-plane node of this cluster"
         )));
     }
     let settings: ClusterSettings =

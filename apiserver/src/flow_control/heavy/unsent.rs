@@ -19,22 +19,27 @@ use keelson_api_common::limits::{
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use keelson_machinery::status::ApiError;
+use parking_lot::Mutex;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// The memory that a waiting frame takes besides its payload.
 const FRAME_OVERHEAD_BYTES: usize = 512;
 /// The bytes by which a stream may always be ahead of its client, so that short events still share a packet.
 const STREAM_READ_AHEAD_BYTES: usize = 16 << 10;
+/// The time between two log lines about the same tenant.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The count of one tenant's response bytes that have not been sent yet.
 #[derive(Default)]
 pub(super) struct UnsentBytes {
     bytes: AtomicUsize,
     fell_below_limit: Notify,
+    last_warning: Mutex<Option<Instant>>,
 }
 
 impl UnsentBytes {
@@ -81,7 +86,7 @@ impl Tenant {
     /// Fails with 429 if the tenant has no room for the response to a write.
     pub fn admit_write(&self) -> Result<(), ApiError> {
         if self.lane().unsent.exceeds(TENANT_UNSENT_BYTES_FOR_WRITES_MAX) {
-            return Err(too_much_unread());
+            return Err(self.refuse());
         }
         Ok(())
     }
@@ -89,7 +94,7 @@ impl Tenant {
     /// Fails with 429 if the tenant has no room for this response to a read.
     pub fn admit_response(&self, body: &Body) -> Result<(), ApiError> {
         if !is_small(body) && self.lane().unsent.exceeds(TENANT_UNSENT_BYTES_MAX) {
-            return Err(too_much_unread());
+            return Err(self.refuse());
         }
         Ok(())
     }
@@ -114,6 +119,19 @@ impl Tenant {
     pub fn count_unsent(&self, body: Body) -> Body {
         let account = self.open_account();
         body.map_frame(move |frame| account.count(frame)).boxed()
+    }
+
+    /// Returns the error for a refused request, and tells the administrator which tenant is at its limit.
+    fn refuse(&self) -> ApiError {
+        let mut last_warning = self.lane().unsent.last_warning.lock();
+        if last_warning.is_none_or(|time| time.elapsed() >= WARNING_INTERVAL) {
+            *last_warning = Some(Instant::now());
+            tracing::warn!(
+                tenant = self.name(),
+                "refuse requests of a tenant that has too many unread responses"
+            );
+        }
+        too_much_unread()
     }
 
     fn open_account(&self) -> Arc<ResponseAccount> {

@@ -18,7 +18,7 @@ const OF_A_CLUSTER: [&str; 5] = [
 ];
 
 /// What mends a worker's files.
-pub const JOIN_AGAIN: &str = "run the line of `keelson token create` here, which keeps containers and volumes";
+pub const JOIN_AGAIN: &str = "run `keelson token create` on a control-plane node and the line that it prints here, which keeps containers and volumes";
 
 /// Whether the machine's keys and datastore have existed. From then on nothing creates them.
 pub fn has_run(layout: &Layout) -> bool {

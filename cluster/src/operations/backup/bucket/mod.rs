@@ -207,11 +207,14 @@ impl Bucket {
             outcome = sending => outcome,
             signal = interruption => signal.and(Err(Failure::new("the upload was interrupted"))),
         };
-        if outcome.is_err() {
-            // The parts would be billed. The first error is the one to report.
-            let _ = tokio::time::timeout(ABORT_TIMEOUT, upload.abort()).await;
+        let Err(failure) = outcome else { return Ok(()) };
+        // The parts would be billed.
+        match tokio::time::timeout(ABORT_TIMEOUT, upload.abort()).await {
+            Ok(Ok(()) | Err(object_store::Error::NotFound { .. })) => Err(failure),
+            _ => Err(Failure::new(format!(
+                "{failure}; its parts could not be deleted: abort the incomplete multipart upload in the bucket"
+            ))),
         }
-        outcome
     }
 
     async fn put_and_complete(

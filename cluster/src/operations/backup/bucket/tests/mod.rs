@@ -152,6 +152,17 @@ async fn an_interrupted_upload_leaves_no_part_behind() {
     assert!(contents.objects.is_empty() && contents.uploads.is_empty());
 }
 
+#[tokio::test]
+async fn parts_that_cannot_be_deleted_are_reported() {
+    let server = Server::start().await;
+    server.fail(|request| (request.method != "POST").then_some(Fault::Error(403, "AccessDenied")));
+    let failure = bucket(&server).put("new", backup()).await.unwrap_err().to_string();
+    assert!(
+        failure.contains("AccessDenied: refused; its parts could not be deleted"),
+        "{failure}"
+    );
+}
+
 const SERIES: [&str; 3] = [
     "scheduled-one-1Z.backup",
     "scheduled-one-2Z.backup",
