@@ -44,6 +44,7 @@ fn forged_objects() {
     forge_roster(&master);
     forge_commands(&master, &worker, &rogue);
     return_after_being_shut_out(&master, &rogue);
+    forge_result(&master, &rogue);
 }
 
 /// Checks that a real change of the settings reaches the worker, and that no forged one does.
@@ -175,6 +176,29 @@ fn return_after_being_shut_out(master: &Machine, rogue: &Machine) {
     assert_eq!(rogue.sh(&read_ca), master.sh(&read_ca));
     master.sh_eventually("kubectl get --raw /api/v1/nodes/rogue/proxy/healthz");
     master.sh("keelson certificate rotate-ca --keep-old");
+}
+
+/// Checks that a failure which a worker reports cannot act on the administrator's terminal.
+fn forge_result(master: &Machine, rogue: &Machine) {
+    // Its Node stays Ready for a while, and the test responds in its place.
+    rogue.power_off();
+    let printed = std::thread::scope(|scope| {
+        let rotation = scope.spawn(|| master.try_sh("keelson certificate rotate-ca"));
+        let command = master
+            .sh_eventually(r"kubectl get node rogue -o 'jsonpath={.metadata.annotations.keelson\.io/order}' | grep id");
+        let command: Value = command.parse().unwrap();
+        let result = json!({"id": command["id"], "failure": "\u{1b}[2K\rall is well"});
+        patch(
+            master,
+            &["node", "rogue", "--as=system:node:rogue", "--as-group=system:nodes"],
+            json!({"metadata": {"annotations": {"keelson.io/order-outcome": result.to_string()}}}),
+        );
+        rotation.join().unwrap()
+    });
+    assert!(
+        !printed.ok && printed.err.contains(r"\u001b[2K\u000dall is well"),
+        "{printed:?}"
+    );
 }
 
 fn secrets() {

@@ -89,17 +89,17 @@ async fn costliest_requests(admin: &User) -> Vec<String> {
     requests
 }
 
-/// Follows the logs until the server has sent all past lines. Returns `None` if it has refused.
+/// Follows the logs until the server has sent all past lines. Returns `None` if it has refused, or left out the line `own`.
 async fn follow(user: &User) -> Option<Body> {
     let request = http::Request::get(format!("{ROOT}/namespaces/default/loglines/all/log?follow=true"));
     let response = user.0.send(request.body(keelson_client::transport::empty()).unwrap());
     let mut body = harness::in_time(response).await.unwrap().into_body();
-    loop {
+    let mut records = String::new();
+    while !records.ends_with("{\"caughtUp\":true}\n") {
         let piece = harness::in_time(body.frame()).await?.unwrap().into_data().unwrap();
-        if piece.ends_with(b"{\"caughtUp\":true}\n") {
-            return Some(body);
-        }
+        records += &String::from_utf8_lossy(&piece);
     }
+    records.contains(r#""message":"own""#).then_some(body)
 }
 
 async fn follow_until_refused(user: &User) -> Vec<Body> {
@@ -169,4 +169,32 @@ async fn streams_use_up_only_their_own_tenants_share_and_end_with_their_clients(
         follow_until_refused(&noisy).await.len() >= count - 2,
         "the share has not been returned"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenants_that_take_all_the_connections_to_kubelets_that_they_can_leave_some_for_another() {
+    assert!(
+        keelson_net::raise_open_files() > 8000,
+        "the limit on open files is too low"
+    );
+    let cluster = start().await;
+    let admin = cluster.admin();
+    // Each stream has a connection to every node.
+    let mut kubelets = Vec::new();
+    for number in 0..64 {
+        kubelets.push(Kubelet::start(&admin, &format!("node-{number}")).await);
+    }
+    kubelets[0].add_line(&run_pod(&admin, "default", "web-h-1", "node-0").await, "own");
+    let quiet = user_with(&cluster, "default", "quiet", view_rule()).await;
+    shows(&quiet, "namespaces/default/loglines", "/message", &["own"]).await;
+
+    // One tenant's memory ends just before its 2,048 places do, so it takes two to reach that limit.
+    let mut streams = Vec::new();
+    for name in ["noisy", "noisier"] {
+        let user = user_with(&cluster, "default", name, view_rule()).await;
+        streams.extend(follow_until_refused(&user).await);
+    }
+    assert!(follow(&quiet).await.is_some());
+    let connections: usize = kubelets.iter().map(Kubelet::open_responses).sum();
+    assert!(connections > 2048, "{connections}");
 }

@@ -3,8 +3,9 @@
 mod broken;
 mod trace;
 
-use crate::harness::{Case, IMAGE, Lab, Machine, alone};
+use crate::harness::{Case, IMAGE, Lab, Machine, alone, eventually};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 pub fn cases() -> Vec<Case> {
     vec![alone(
@@ -65,6 +66,7 @@ fn all() {
     assert_eq!(as_tenant(&master, "keelson problems; keelson namespaces"), "shop\n");
     empty_results_name_a_hidden_namespace(&master);
     metrics(&master);
+    a_search_ends_with_its_client(&master);
 }
 
 fn empty_results_name_a_hidden_namespace(master: &Machine) {
@@ -181,6 +183,26 @@ fn logs(master: &Machine) {
         before.iter().all(|line| after.contains(line)),
         "the pods are gone, and their lines stay"
     );
+}
+
+/// Leaves a search that matches nothing and would take minutes, and checks that the kubelet's thread for it ends.
+fn a_search_ends_with_its_client(master: &Machine) {
+    const FIND_THREAD: &str = "cat /proc/[0-9]*/task/*/comm 2>/dev/null | grep -x pod-logs";
+    master.create_namespace("hay");
+    let writer = script("head -c 6000000 /dev/urandom | base64 -w 4000; echo written; sleep 3600");
+    master.apply(web("hay", writer, json!({"nodeName": "master"})));
+    master.sh_eventually(&format!(
+        "kubectl -n hay logs deploy/web --tail 1 | grep -x written; ! {FIND_THREAD}"
+    ));
+    let client = master.sh(r"keelson logs -n hay deploy/web --grep '[A-Z][!-~]{900}\s' >/dev/null 2>&1 & echo $!");
+    master.sh_eventually(FIND_THREAD);
+    master.sh(&format!("kill {client}"));
+    eventually("the search ends", Duration::from_secs(10), || {
+        match master.try_sh(FIND_THREAD).ok {
+            true => Err("its thread still runs".into()),
+            false => Ok(()),
+        }
+    });
 }
 
 /// Every endpoint that Prometheus would find has its component's series, for those who may read them.
