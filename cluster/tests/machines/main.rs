@@ -14,6 +14,7 @@ mod damage;
 mod data;
 mod database;
 mod dual_stack;
+mod faulty_s3;
 mod harness;
 mod ingress;
 mod insight;
@@ -41,6 +42,7 @@ mod upgrade;
 fn main() -> std::process::ExitCode {
     let mut cases = Vec::new();
     cases.extend(backup::cases());
+    cases.extend(faulty_s3::cases());
     cases.extend(upgrade::cases());
     cases.extend(crowds::cases());
     cases.extend(ingress::cases());

@@ -13,12 +13,13 @@ setsid -f "$WEED" server -dir . -ip 192.0.2.13 -master.volumeSizeLimitMB 256 -vo
 eventually prints 'created bucket' timeout 10 sh -c 'echo s3.bucket.create -name backups | "$WEED" shell -master 192.0.2.13:9333'
 eventually curl -sS --cacert "$work/ca.crt" https://192.0.2.13:8333
 END
-at_once "printf '%s\n' 'token: shared' 'etcd-s3: true' 'etcd-s3-endpoint: 192.0.2.13:8333' 'etcd-s3-endpoint-ca: ${work:?}/ca.crt' \
+at_once "printf '%s\n' 'token: shared' 'etcd-s3: true' 'etcd-s3-endpoint: 192.0.2.13:8333' \
   'etcd-s3-bucket: backups' 'etcd-s3-folder: my cluster/a' 'etcd-s3-access-key: access' >/etc/keelson/config.yaml" one empty
 on one <<'END'
 refuses etcd-s3-secret-key keelson up
 keelson up --etcd-s3-config-secret s3 --etcd-snapshot-schedule-cron '@every 3s' --etcd-snapshot-retention 2 --etcd-snapshot-dir /opt/snapshots --secrets-encryption
-kubectl -n kube-system create secret generic s3 --from-literal etcd-s3-secret-key=wrong
+kubectl -n kube-system create configmap s3-ca --from-file "$work/ca.crt"
+kubectl -n kube-system create secret generic s3 --from-literal etcd-s3-secret-key=wrong --from-literal etcd-s3-endpoint-ca-name=s3-ca
 eventually prints SignatureDoesNotMatch keelson status
 ls /opt/snapshots/scheduled-*
 kubectl -n kube-system patch secret s3 -p '{"stringData": {"etcd-s3-secret-key": "se/cr+et"}}'
@@ -34,12 +35,17 @@ kubectl create secret generic precious --from-literal key=value
 keelson secrets-encrypt rotate-keys
 keelson backup --s3
 keelson backup --check s3:latest
+# The proxy `none` overrides that of the environment, on whose port nothing listens.
+list_with_proxy() { no_proxy=127.0.0.1 NO_PROXY=127.0.0.1 HTTPS_PROXY=http://127.0.0.1:9 keelson backup --list; }
+refuses 'list s3://backups' list_with_proxy
+kubectl -n kube-system patch secret s3 -p '{"stringData": {"etcd-s3-proxy": "none"}}'
+prints manual-one list_with_proxy
 keelson kubeconfig --server 192.0.2.12 >"$work/admin"
 END
 lab off one
 on storage <<<'fails grep -rqa /registry/ .'
 on empty <<'END'
-echo 'etcd-s3-secret-key: se/cr+et' >>/etc/keelson/config.yaml
+printf '%s\n' 'etcd-s3-secret-key: se/cr+et' "etcd-s3-endpoint-ca: $work/ca.crt" >>/etc/keelson/config.yaml
 refuses passphrase keelson up --restore s3:latest --token other
 refuses NoSuchKey keelson up --restore s3://backups/nothing
 [ ! -e /var/lib/keelson ]
