@@ -10,6 +10,7 @@ use keelson_kvstore::Server;
 use keelson_proto::{etcdserverpb as pb, v3lockpb};
 use prost::Message;
 use std::time::{Duration, Instant};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 const BOUND: Duration = Duration::from_secs(30);
@@ -235,4 +236,59 @@ async fn streams_take_messages_however_they_are_cut() {
         .call(KEEPALIVE, None, vec![Bytes::from_static(b"\x09\0\0\0\0")])
         .await;
     assert_eq!(told.status, 13);
+}
+
+fn http2_frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+/// Returns the HEADERS and the DATA frame of a request whose stream stays open, unless `is_complete`.
+fn http2_request(stream: u32, path: &str, message: &impl Message, is_complete: bool) -> Vec<u8> {
+    const END_HEADERS: u8 = 4;
+    // HPACK for POST and http, then for the path and the content type as literals.
+    let path_length = u8::try_from(path.len()).unwrap();
+    let fields = [
+        &[0x83, 0x86, 0x04, path_length],
+        path.as_bytes(),
+        b"\x0f\x10\x10application/grpc",
+    ]
+    .concat();
+    let headers = http2_frame(1, END_HEADERS, stream, &fields);
+    [headers, http2_frame(0, is_complete.into(), stream, &framed(message))].concat()
+}
+
+async fn read_until(socket: &mut TcpStream, end: &[u8]) {
+    let mut received = Vec::new();
+    while !received.ends_with(end) {
+        let byte = tokio::time::timeout(BOUND, socket.read_u8()).await.unwrap();
+        received.push(byte.unwrap_or_else(|error| panic!("{error} after {}", received.escape_ascii())));
+    }
+}
+
+#[tokio::test]
+async fn a_watch_survives_the_requests_of_its_connection_that_are_cancelled_before_they_are_accepted() {
+    const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    const RST_STREAM: u8 = 3;
+    const CANCEL: [u8; 4] = 8u32.to_be_bytes();
+    let (_directory, server) = ours::start().await;
+    let mut socket = TcpStream::connect(server.client_addr().unwrap()).await.unwrap();
+    let from_the_start = pb::WatchCreateRequest {
+        start_revision: 1,
+        ..watcher("key", "")
+    };
+    let watch = http2_request(1, WATCH, &create(from_the_start), false);
+    let first_put = http2_request(3, PUT, &put("key", b"before".to_vec()), true);
+    socket.write_all(&[PREFACE, &watch, &first_put].concat()).await.unwrap();
+    read_until(&mut socket, b"before").await;
+
+    // One write delivers what a server finds after a pause: each request together with its cancellation.
+    let mut backlog = Vec::new();
+    for stream in (5..205).step_by(2) {
+        backlog.extend(http2_request(stream, RANGE, &get("other"), true));
+        backlog.extend(http2_frame(RST_STREAM, 0, stream, &CANCEL));
+    }
+    backlog.extend(http2_request(205, PUT, &put("key", b"after".to_vec()), true));
+    socket.write_all(&backlog).await.unwrap();
+    read_until(&mut socket, b"after").await;
 }

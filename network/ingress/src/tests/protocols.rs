@@ -3,6 +3,8 @@
 use super::*;
 use bytes::Bytes;
 use http_body::Frame;
+use http_body_util::StreamBody;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 async fn one_route() -> Fixture {
     let f = Fixture::new().await;
@@ -172,8 +174,8 @@ async fn grpc_passes_with_its_trailers_under_the_current_certificate_of_its_host
         let trailers = http::HeaderMap::from_iter([("grpc-status".parse().unwrap(), 0.into())]);
         let frames =
             [Frame::data(Bytes::from("message")), Frame::trailers(trailers.clone())].map(Ok::<_, hyper::Error>);
-        let request = http::Request::post(format!("https://{host}/echo"))
-            .body(http_body_util::StreamBody::new(futures::stream::iter(frames)));
+        let request =
+            http::Request::post(format!("https://{host}/echo")).body(StreamBody::new(futures::stream::iter(frames)));
         let body = sender
             .send_request(request.unwrap())
             .await
@@ -184,4 +186,63 @@ async fn grpc_passes_with_its_trailers_under_the_current_certificate_of_its_host
         assert_eq!(body.trailers(), Some(&trailers));
         assert_eq!(body.to_bytes(), "message");
     }
+}
+
+/// Serves one connection of HTTP/2, and no other. `/stream` has `count` frames of 40 bytes, which `sent` counts.
+async fn backend_of_short_messages(count: usize, sent: Arc<AtomicUsize>) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
+        let sent = sent.clone();
+        let count = if request.uri().path() == "/stream" { count } else { 0 };
+        let frames = futures::stream::iter((0..count).map(move |number| {
+            sent.fetch_add(1, Ordering::Relaxed);
+            Ok::<_, hyper::Error>(Frame::data(Bytes::from(format!("{number:40}"))))
+        }));
+        std::future::ready(Ok::<_, hyper::Error>(http::Response::new(StreamBody::new(frames))))
+    });
+    tokio::spawn(async move {
+        let (stream, _) = listener.accept().await.unwrap();
+        drop(listener);
+        stream.set_nodelay(true).unwrap();
+        let builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+        builder.serve_connection(TokioIo::new(stream), service).await
+    });
+    address
+}
+
+#[tokio::test]
+async fn a_paused_stream_of_short_messages_loses_none_and_breaks_no_other_request() {
+    // With the library's default windows, about 13,000 unread messages close the backend's connection.
+    const MESSAGES: usize = 20_000;
+    let fixture = Fixture::new().await;
+    fixture.apply(&[ingress("h/ Prefix a", &[("backend-protocol", "GRPC")])]);
+    let sent = Arc::new(AtomicUsize::new(0));
+    fixture.point("x/a", backend_of_short_messages(MESSAGES, sent.clone()).await);
+    let (mut sender, connection) = hyper::client::conn::http2::Builder::new(TokioExecutor::new())
+        .initial_stream_window_size(64 << 10)
+        .handshake(TokioIo::new(fixture.connect(80).await))
+        .await
+        .unwrap();
+    tokio::spawn(connection);
+    let mut get = async |path: &str| {
+        let request = http::Request::get(format!("http://h{path}")).body(String::new());
+        let response = timeout(WAIT, sender.send_request(request.unwrap())).await;
+        let response = response.unwrap().unwrap();
+        assert_eq!(response.status(), 200, "{path}");
+        response
+    };
+
+    let paused = get("/stream").await;
+    // The backend is held back once it sends nothing during a whole other request.
+    let mut sent_before = 0;
+    while sent.load(Ordering::Relaxed) > sent_before {
+        sent_before = sent.load(Ordering::Relaxed);
+        get("/other").await;
+    }
+    assert!((1..MESSAGES).contains(&sent_before), "{sent_before}");
+    let received = timeout(WAIT, paused.collect()).await.unwrap().unwrap().to_bytes();
+    let expected: String = (0..MESSAGES).map(|number| format!("{number:40}")).collect();
+    assert!(received == expected, "{} bytes", received.len());
+    get("/other").await;
 }
