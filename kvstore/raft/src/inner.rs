@@ -124,6 +124,7 @@ impl Inner {
                 .clone()
                 .run(raft.clone(), self.options.dir.clone(), stop()),
         );
+        self.stop.spawn(crate::silence::measure(raft.clone(), context.clone()));
         self.stop.spawn(self.repairs.clone().keep_log_whole(raft.clone()));
         self.stop
             .spawn(crate::stall::hand_over_when_stalled(raft.clone(), self.repairs.clone()));

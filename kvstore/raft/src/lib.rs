@@ -14,6 +14,7 @@
 //! - After a restart a member votes and leads in a new term, and answers as leader when everything logged before is
 //!   applied.
 //! - A leader that has not heard its quorum for an election timeout takes no proposals and says that there is no leader.
+//! - Neither a pause of all members nor a heartbeat's late response causes an election.
 //! - A member gets its vote when it has caught up, never at its addition: no quorum counts on a member that never came.
 //! - A member whose log has lost its end helps to elect no leader that may lack a committed entry.
 //! - Damaged entries, records and states are repaired from any whole copy. A leader whose disk stalls hands over.
@@ -55,6 +56,7 @@ mod recovery;
 mod repair;
 pub mod runtime;
 mod scribe;
+mod silence;
 mod snapshot;
 mod stall;
 mod start;

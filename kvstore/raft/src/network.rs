@@ -4,13 +4,14 @@ use crate::{
     context::Context,
     machine::SnapshotData,
     runtime::{self, Instant},
+    silence::ELECTION_TICKS,
     snapshot,
     stats::PeerCounters,
     tie::tied,
     types::{Member, Types, Vote},
     wire,
 };
-use futures::{Stream, StreamExt, future::BoxFuture, stream, stream::BoxStream};
+use futures::{Stream, StreamExt, future::BoxFuture, stream, stream::BoxStream, stream::FuturesUnordered};
 use keelson_proto::peer as pb;
 use openraft::{
     OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2,
@@ -98,19 +99,56 @@ impl Client {
     async fn beat(&self, request: AppendEntriesRequest<Types>) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
         let head = self.context.head(self.to);
         let request = wire::append_to(request, Some(head)).map_err(|e| RPCError::Network(NetworkError::new(&e)))?;
-        self.counters.sent_bytes.fetch_add(weight(&request), Ordering::Relaxed);
-        let sent = Instant::now();
-        let result = match self.context.transport.beat(self.to, request).await {
-            Ok(response) => wire::appended_from(response),
-            Err(e) => Err(e),
-        };
-        match &result {
-            Ok(_) => self.counters.note_round_trip(sent.elapsed()),
-            Err(_) => {
-                self.counters.heartbeat_failures.fetch_add(1, Ordering::Relaxed);
-            }
+        let response = self.within_election_timeout(self.repeat_heartbeat(request)).await;
+        let result = response.and_then(wire::appended_from);
+        if result.is_err() {
+            self.counters.heartbeat_failures.fetch_add(1, Ordering::Relaxed);
         }
         result.map_err(|e| self.rpc_error(e, RPCTypes::AppendEntries))
+    }
+
+    /// Sends a heartbeat at every interval until one of the copies has a response.
+    ///
+    /// openraft sends no further heartbeat meanwhile. Any copy confirms the leadership for the reads that wait, because
+    /// each is sent after them.
+    async fn repeat_heartbeat(&self, request: pb::AppendRequest) -> Result<pb::AppendResponse, TransportError> {
+        let published = &self.context.published;
+        let timers = &self.context.timers;
+        let interval = timers.heartbeat.max(timers.election / ELECTION_TICKS);
+        let mut copies = FuturesUnordered::new();
+        loop {
+            if !published.silence.is_muted() {
+                copies.push(self.send_heartbeat(request.clone()));
+            }
+            tokio::select! {
+                biased;
+                Some(response) = copies.next() => return response,
+                () = runtime::sleep(interval) => {}
+            }
+            if published.is_ending() {
+                return Err(TransportError::TimedOut);
+            }
+        }
+    }
+
+    async fn send_heartbeat(&self, request: pb::AppendRequest) -> Result<pb::AppendResponse, TransportError> {
+        self.counters.sent_bytes.fetch_add(weight(&request), Ordering::Relaxed);
+        let sent = Instant::now();
+        let response = self.context.transport.beat(self.to, request).await?;
+        self.counters.note_round_trip(sent.elapsed());
+        Ok(response)
+    }
+
+    /// Waits for a response for one election timeout.
+    ///
+    /// openraft would discard the response to a heartbeat after one heartbeat interval. A distant or busy group would then
+    /// never have a quorum.
+    async fn within_election_timeout<T>(
+        &self,
+        call: impl Future<Output = Result<T, TransportError>>,
+    ) -> Result<T, TransportError> {
+        let response = runtime::overriding_timeout(self.context.timers.election, call).await;
+        response.unwrap_or(Err(TransportError::TimedOut))
     }
 
     /// Sends requests as they come, and hands answers on as they come.
@@ -219,7 +257,8 @@ impl RaftNetworkV2<Types> for Client {
 
     async fn vote(&mut self, rpc: VoteRequest<Types>, _: RPCOption) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let request = wire::vote_to(&rpc, self.context.head(self.to));
-        let response = self.context.transport.vote(self.to, request).await;
+        let call = self.context.transport.vote(self.to, request);
+        let response = self.within_election_timeout(call).await;
         response
             .and_then(wire::voted_from)
             .map_err(|e| self.rpc_error(e, RPCTypes::Vote))
@@ -230,8 +269,14 @@ impl RaftNetworkV2<Types> for Client {
         rpc: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        if !self.context.published.silence.may_campaign() {
+            let withheld =
+                TransportError::Refused("this member was paused, and listens for its leader first".to_owned());
+            return Err(RPCError::Network(NetworkError::new(&withheld)));
+        }
         let request = wire::vote_to(&rpc, self.context.head(self.to));
-        let response = self.context.transport.pre_vote(self.to, request).await;
+        let call = self.context.transport.pre_vote(self.to, request);
+        let response = self.within_election_timeout(call).await;
         response
             .and_then(wire::voted_from)
             .map_err(|e| self.rpc_error(e, RPCTypes::Vote))

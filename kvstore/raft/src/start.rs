@@ -105,8 +105,8 @@ fn config(options: &Options, is_recovering: bool) -> Result<Arc<Config>, Error> 
         // Turned on when there is a second member: alone there is nobody to time out, and idle costs nothing.
         enable_tick: false,
         enable_elect: !is_recovering,
-        // A leader that hears no quorum falls silent for a while, so that those whom it still reaches can elect another.
-        quorum_loss_probe_interval: Some(times.max.saturating_mul(2).saturating_add(times.heartbeat)),
+        // openraft would also mute a leader that was only paused. `silence` tells the two cases apart.
+        quorum_loss_probe_interval: None,
         ..Config::default()
     };
     config

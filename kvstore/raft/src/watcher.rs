@@ -6,6 +6,7 @@ use crate::{
     inner::RaftHandle,
     machine::Progress,
     runtime::{self, Instant},
+    silence::Silence,
     types::Types,
 };
 use openraft::{ServerState, async_runtime::watch::WatchReceiver, errors::Fatal, metrics::RaftServerMetrics};
@@ -35,6 +36,8 @@ pub(crate) struct Published {
     pub is_apply_held: AtomicBool,
     /// Whether the node is stopping, so that nothing waits for a repair any more.
     pub is_stopping: AtomicBool,
+    /// How long this member has gone without hearing its leader or its quorum.
+    pub silence: Silence,
     /// Changes under way that may add a voter. While there is one, reads are not local, whatever the watcher sees.
     growing: AtomicUsize,
     heard: Mutex<Option<Instant>>,
@@ -63,6 +66,7 @@ impl Published {
             log_damaged: Notify::new(),
             is_apply_held: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
+            silence: Silence::new(),
             growing: AtomicUsize::new(0),
             heard: Mutex::new(None),
             found: Notify::new(),
@@ -94,6 +98,7 @@ impl Published {
     /// A leader's message arrived, whichever leader's.
     pub(crate) fn note_heard(&self) {
         *self.heard.lock() = Some(Instant::now());
+        self.silence.note_leader();
         if self.lost.load(Ordering::Acquire) {
             self.found.notify_one();
         }

@@ -1,8 +1,9 @@
 //! Three members and what befalls them: kill -9 under load, members that come back late, members that are added,
 //! removed and replaced, a leader that is asked to go.
 
-use crate::cluster::{BOUND, Cluster, Kind, client_port, client_url, eventually, peer_url, printed, require};
+use crate::cluster::{BOUND, Cluster, Kind, client_port, client_url, eventually, on_both, peer_url, printed, require};
 use crate::load::Load;
+use nix::sys::signal::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
 
@@ -274,4 +275,29 @@ fn a_leader_that_is_asked_to_go_hands_over() {
         cluster.wait_healthy();
         converged(&cluster);
     }
+}
+
+/// Stops all members for three election timeouts, as a host that is frozen does.
+#[test]
+fn a_pause_of_all_members_causes_no_election_as_in_etcd() {
+    const PAUSE: Duration = Duration::from_secs(3);
+    let elections = on_both(|kind| {
+        let cluster = Cluster::start(kind, 3, &[]);
+        let leader = cluster.leader();
+        let term = || cluster.status(leader).unwrap()["raftTerm"].as_u64().unwrap();
+        let term_before = term();
+        for member in &cluster.members {
+            member.signal(Signal::SIGSTOP);
+        }
+        std::thread::sleep(PAUSE);
+        for member in &cluster.members {
+            member.signal(Signal::SIGCONT);
+        }
+        let resumed = Instant::now();
+        while resumed.elapsed() < PAUSE {
+            cluster.ctl_ok(&["get", "key"]);
+        }
+        term() - term_before
+    });
+    assert_eq!(elections, (0, 0));
 }

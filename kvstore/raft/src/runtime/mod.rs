@@ -20,6 +20,7 @@ pub use simulated::{Simulator, TakenOver, take_over};
 pub use standby::block_on_with_standby;
 pub(crate) use standby::call_with_standby;
 pub use task::{JoinError, JoinHandle, spawn, spawn_aside, spawn_blocking};
+pub(crate) use time::overriding_timeout;
 pub use time::{Elapsed, Instant, Sleep, Timeout, sleep, sleep_until, timeout, timeout_at};
 pub(crate) use worker::Worker;
 

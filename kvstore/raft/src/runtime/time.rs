@@ -2,10 +2,11 @@
 use super::simulated::{self, Simulator};
 use pin_project_lite::pin_project;
 use std::{
+    cell::Cell,
     fmt,
     future::Future,
     ops::{Add, AddAssign, Sub, SubAssign},
-    pin::Pin,
+    pin::{Pin, pin},
     rc::Rc,
     sync::OnceLock,
     task::{Context, Poll},
@@ -169,6 +170,11 @@ impl fmt::Display for Elapsed {
 
 impl std::error::Error for Elapsed {}
 
+thread_local! {
+    /// Whether the future that a [`Timeout`] has just polled waits in [`overriding_timeout`].
+    static IS_OVERRIDDEN: Cell<bool> = const { Cell::new(false) };
+}
+
 pin_project! {
     /// A future with a bound on its time.
     pub struct Timeout<F> {
@@ -184,8 +190,12 @@ impl<F: Future> Future for Timeout<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
+        IS_OVERRIDDEN.set(false);
         if let Poll::Ready(output) = this.future.poll(cx) {
             return Poll::Ready(Ok(output));
+        }
+        if IS_OVERRIDDEN.take() {
+            return Poll::Pending;
         }
         this.sleep.poll(cx).map(|()| Err(Elapsed))
     }
@@ -196,6 +206,19 @@ pub fn timeout<F: Future>(duration: Duration, future: F) -> Timeout<F> {
         future,
         sleep: sleep(duration),
     }
+}
+
+/// Limits the time of a future, in place of the nearest [`timeout`] around the call.
+///
+/// It is for the calls on which openraft puts a timeout that cannot be configured.
+pub(crate) async fn overriding_timeout<F: Future>(duration: Duration, future: F) -> Result<F::Output, Elapsed> {
+    let mut limited = pin!(timeout(duration, future));
+    std::future::poll_fn(|context| {
+        let polled = limited.as_mut().poll(context);
+        IS_OVERRIDDEN.set(polled.is_pending());
+        polled
+    })
+    .await
 }
 
 pub fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> {

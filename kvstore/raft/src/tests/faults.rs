@@ -123,6 +123,39 @@ async fn a_leader_that_is_heard_and_hears_nobody_is_replaced() {
     put(cluster.node(next), "goes on").await.unwrap();
 }
 
+/// Writes and reads for `duration`, and checks that no election has taken place since `term`.
+async fn assert_keeps_leading(cluster: &Cluster, leader: u64, term: u64, duration: Duration) {
+    let node = cluster.node(leader);
+    let begun = std::time::Instant::now();
+    while begun.elapsed() < duration {
+        node.read_index().await.unwrap();
+        tokio::time::sleep(cluster.timers.heartbeat).await;
+    }
+    put(node, format!("after {begun:?}")).await.unwrap();
+    assert_eq!(node.term(), term, "there was an election");
+    assert_eq!(cluster.leader().await, leader);
+}
+
+#[tokio::test]
+async fn a_pause_of_all_members_causes_no_election() {
+    let (cluster, leader) = Cluster::of_three().await;
+    let term = cluster.node(leader).term();
+    let election = cluster.timers.election;
+    for pause in [election * 11 / 10, election * 3] {
+        // All members run on this thread.
+        std::thread::sleep(pause);
+        assert_keeps_leading(&cluster, leader, term, election * 3).await;
+    }
+}
+
+#[tokio::test]
+async fn responses_that_take_longer_than_a_heartbeat_interval_count() {
+    let (cluster, leader) = Cluster::of_three().await;
+    let term = cluster.node(leader).term();
+    cluster.links.slow(cluster.timers.heartbeat * 3 / 2);
+    assert_keeps_leading(&cluster, leader, term, cluster.timers.election * 4).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lossy_links_and_dying_leaders_lose_nothing() {
     let mut cluster = Cluster::form(3).await;

@@ -323,6 +323,7 @@ pub struct Cluster {
     pub catchup_bytes: u64,
     /// Frequent flushes, so that the log is cut.
     pub flush_log_bytes: u64,
+    pub timers: Timers,
     pub root: tempfile::TempDir,
 }
 
@@ -343,6 +344,12 @@ impl Cluster {
             catchup_entries: 5000,
             catchup_bytes: 128 << 20,
             flush_log_bytes: 1 << 40,
+            // As short as a busy machine bears.
+            timers: Timers {
+                heartbeat: Duration::from_millis(40),
+                election: Duration::from_millis(500),
+                pre_vote: true,
+            },
             root: tempfile::tempdir().unwrap(),
         }
     }
@@ -376,12 +383,7 @@ impl Cluster {
         o.catchup_bytes = self.catchup_bytes;
         o.member = member(id);
         o.applies_apart = id.is_multiple_of(2);
-        // As short as a busy machine bears.
-        o.timers = Timers {
-            heartbeat: Duration::from_millis(40),
-            election: Duration::from_millis(500),
-            pre_vote: true,
-        };
+        o.timers = self.timers.clone();
         o
     }
 
