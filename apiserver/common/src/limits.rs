@@ -43,14 +43,14 @@ pub const TENANT_BYTES_MAX: usize = 48 << 20;
 pub const TENANT_TREE_BYTES_MAX: usize = 16 << 20;
 /// Bytes of large objects that one tenant may store in a second. It may use two seconds' worth at once.
 pub const TENANT_WRITE_BYTES_PER_SECOND_MAX: usize = 8 << 20;
-/// The size up to which a complete response is always sent, and does not count as unsent.
-pub const UNCOUNTED_RESPONSE_BYTES_MAX: usize = 8 << 10;
+/// The size up to which a complete response is sent even if its tenant's streams wait.
+pub const SMALL_RESPONSE_BYTES_MAX: usize = 8 << 10;
 /// The unsent response bytes of one tenant above which its streams stop running ahead of their clients.
 pub const TENANT_READ_AHEAD_BYTES_MAX: usize = 16 << 20;
 /// The unsent response bytes of one tenant above which its streams wait, and its reads get 429.
 pub const TENANT_UNSENT_BYTES_MAX: usize = 48 << 20;
-/// The unsent response bytes of one tenant above which its writes get 429 too.
-pub const TENANT_UNSENT_BYTES_FOR_WRITES_MAX: usize = 80 << 20;
+/// The unsent response bytes of one tenant above which all its requests get 429.
+pub const TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX: usize = 80 << 20;
 /// The time for which a list may wait for its client, or a stream for room in its tenant's share.
 pub const STALLED_TIME_MAX: Duration = Duration::from_secs(60);
 /// All tenants together get so many times the threads and bytes of one.

@@ -72,7 +72,8 @@ impl Api {
             info: &info,
             trail: trail.as_deref(),
             queue_report: QueueReport::default(),
-            recipient: None,
+            // Within this process, nothing buffers a response ahead of its reader.
+            recipient: peer.connection.as_ref().map(|_| self.flow_control.tenant_of_refused()),
             has_panicked: false,
             began,
             span: Span::default(),
@@ -105,6 +106,9 @@ impl FilterChain<'_> {
     /// Indents a response if that is wanted, and charges it to its tenant. Every route's response passes here.
     fn prepare_body(&self, mut response: Response<Body>, is_pretty: bool) -> Response<Body> {
         if let Some(tenant) = &self.recipient {
+            if response.status().as_u16() >= 400 && tenant.has_no_room() {
+                return respond::without_body(response);
+            }
             let first_frame = if self.info.is_long_running() {
                 heavy::FirstFrame::OnDemand
             } else {
@@ -191,10 +195,9 @@ impl FilterChain<'_> {
         let timeout = self.timeout()?;
         let report = &mut self.queue_report;
         let permit = flow_control.admit(info, &user, timeout, &self.span, report).await?;
-        // Within this process, nothing buffers a response ahead of its reader.
-        self.recipient = peer.connection.as_ref().and_then(|_| permit.limited_tenant());
-        if let Some(recipient) = self.recipient.as_ref().filter(|_| !info.is_read()) {
-            recipient.admit_write()?;
+        self.recipient = self.recipient.take().and_then(|_| permit.limited_tenant());
+        if let Some(recipient) = &self.recipient {
+            recipient.admit_request()?;
         }
         let handler = authorize_and_dispatch(
             self.api.clone(),

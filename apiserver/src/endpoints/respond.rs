@@ -15,7 +15,7 @@ use keelson_storage::Revision;
 use serde_json::{Value, json};
 
 pub fn bytes(code: u16, content_type: &str, body: impl Into<Bytes>) -> Response<Body> {
-    let mut r = Response::new(full(crate::flow_control::heavy::until_sent(body.into())));
+    let mut r = Response::new(full(body.into()));
     *r.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if let Ok(v) = HeaderValue::from_str(content_type) {
         r.headers_mut().insert(http::header::CONTENT_TYPE, v);
@@ -301,6 +301,22 @@ pub fn error(e: &ApiError, encoding: Encoding) -> Response<Body> {
     }
     r
 }
+
+/// Returns an error response without its body. The HTTP library sends it whether or not the client reads.
+pub fn without_body(mut response: Response<Body>) -> Response<Body> {
+    let headers = response.headers_mut();
+    for name in [
+        http::header::CONTENT_TYPE,
+        http::header::CONTENT_LENGTH,
+        http::header::WARNING,
+    ] {
+        headers.remove(name);
+    }
+    warn(&mut response, &[UNREAD_WARNING.to_owned()]);
+    response.map(|_| keelson_client::transport::empty())
+}
+
+const UNREAD_WARNING: &str = "too many unread responses: errors have no body until those are read or closed";
 
 /// Characters of all warnings together; beyond it each is cut (upstream: endpoints/filters/warning.go).
 const WARNINGS_CHARS_MAX: usize = 4 * 1024;

@@ -3,7 +3,7 @@
 use super::negotiate::{Accept, Encoding, Form, Include};
 use super::respond::{self, Direct};
 use super::{list, list_stream, tree_list};
-use crate::flow_control::heavy::{self, Tenant};
+use crate::flow_control::heavy::Tenant;
 use crate::flow_control::pacing::Backlog;
 use crate::registry::size;
 use bytes::Bytes;
@@ -82,7 +82,7 @@ impl Rest {
         while read < LIGHT_BYTES_MAX {
             let Some(object) = self.items.next() else {
                 out.extend(self.end);
-                return Ok((heavy::until_sent(out.into()), None));
+                return Ok((out.into(), None));
             };
             if object.value.len() > UNMEASURED_BYTES_MAX {
                 size::before_decoding(&object.value.unpack()).await?;
@@ -91,7 +91,7 @@ impl Rest {
             work::step(object.value.len());
             self.put(&object, &mut out)?;
         }
-        Ok((heavy::until_sent(out.into()), Some(self)))
+        Ok((out.into(), Some(self)))
     }
 
     fn put(&self, object: &Object, out: &mut Vec<u8>) -> Result<(), ApiError> {

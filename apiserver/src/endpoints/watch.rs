@@ -320,7 +320,7 @@ impl Events {
         self.framer.columns_told = true;
         let write = async move {
             size::before_decoding(&stored).await?;
-            framer.frame(&event).map(heavy::until_sent)
+            framer.frame(&event)
         };
         *self.table.get_mut() = Some(Box::pin(tenant.clone().run(Box::pin(write))));
         self.poll_event(cx)

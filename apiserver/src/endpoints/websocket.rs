@@ -37,10 +37,9 @@ enum Content {
 impl Content {
     fn message(self, data: Bytes) -> Option<Message> {
         Some(match self {
-            Content::JsonEvents => Message::Text(Utf8Bytes::try_from(data).ok()?),
+            Content::JsonEvents | Content::Base64Log => Message::Text(Utf8Bytes::try_from(data).ok()?),
             Content::ProtobufEvents => Message::Binary(data.slice_ref(data.get(LENGTH_BYTES..)?)),
             Content::Log => Message::Binary(data),
-            Content::Base64Log => Message::text(BASE64_STANDARD.encode(data)),
         })
     }
 }
@@ -109,6 +108,11 @@ pub fn carry(
     let (content, protocol) = negotiate(headers, &response)?;
     out.extend(protocol.map(|name| (header::SEC_WEBSOCKET_PROTOCOL, name)));
     let mut body = response.into_body();
+    // This precedes the count of unsent frames, which a copy would escape.
+    if matches!(content, Content::Base64Log) {
+        let encode = |data| Bytes::from(BASE64_STANDARD.encode(data));
+        body = body.map_frame(move |frame| frame.map_data(encode)).boxed();
+    }
     if let Some(tenant) = Tenant::current().filter(|tenant| !tenant.is_exempt()) {
         tenant.admit_response(&body)?;
         body = tenant.limit_unsent(body, FirstFrame::OnDemand);

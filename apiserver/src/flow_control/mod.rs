@@ -31,7 +31,7 @@ use crate::options::Limits;
 use crate::registry::Registry;
 use crate::{audit, trace};
 use fairness::{Fairness, Seats, estimate};
-use heavy::{Lanes, RequestLimits};
+use heavy::{Lanes, RequestLimits, Tenant};
 use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_auth::rbac::MASTERS;
 use keelson_machinery::status::ApiError;
@@ -192,6 +192,18 @@ impl FlowControl {
             audit::annotate("apiserver.latency.k8s.io/apf-queue-wait", format!("{waited:?}"));
         }
         Ok(seats)
+    }
+
+    /// Returns the tenant that is charged for the responses to all requests that end before they are admitted.
+    pub fn tenant_of_refused(&self) -> Tenant {
+        let limits = RequestLimits {
+            // No authenticated user has an empty name.
+            tenant: String::new(),
+            is_exempt: false,
+            follows_tenant: false,
+            deadline: None,
+        };
+        Tenant::new(self.lanes.clone(), limits)
     }
 
     /// Waits for the first turn of a long list. Call it after authorization, so that a forbidden request takes no turn.

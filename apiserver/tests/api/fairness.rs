@@ -322,3 +322,26 @@ async fn other_tasks_run_between_the_pieces_of_exempt_lists() {
     }
     assert!(rounds >= 20, "{rounds}");
 }
+
+#[tokio::test]
+async fn the_accounts_of_one_namespace_cannot_take_a_level_from_others() {
+    const ACCOUNTS: usize = 300;
+    let cluster = with_seats(60).await;
+    let account = |name: String| cluster.user(&format!("system:serviceaccount:{name}"), &["system:serviceaccounts"]);
+    let hanging = Vec::from_iter((0..ACCOUNTS).map(|number| hang(&account(format!("noisy:a{number}")))));
+    until("every request runs or waits", async || {
+        let waiting = metric(&cluster, "current_inqueue_requests", "workload-low").await;
+        waiting + metric(&cluster, "current_executing_requests", "workload-low").await == ACCOUNTS
+    })
+    .await;
+
+    let quiet = account("quiet:a".into());
+    for _ in 0..5 {
+        let (release, response) = hang(&quiet);
+        drop(release);
+        assert_eq!(harness::in_time(response).await.unwrap().status(), 201);
+    }
+    let seats = metric(&cluster, "current_executing_seats", "workload-low").await;
+    assert!(seats <= 60, "one tenant has {seats} seats");
+    drop(hanging);
+}

@@ -2,7 +2,8 @@
 
 use super::borrowing::Allowance;
 use super::config::Schema;
-use super::queues::{Arrival, Overflow, QueueSet};
+use super::queues::{Arrival, Flow, Overflow, QueueSet};
+use crate::flow_control::heavy;
 use keelson_api_common::RequestInfo;
 use parking_lot::Mutex;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -96,8 +97,16 @@ impl Level {
         seats: usize,
         now: Instant,
     ) -> Arrival {
-        let mut flow = DefaultHasher::new();
-        (&schema.name, schema.distinguisher(user, info)).hash(&mut flow);
+        let hash = |name: &str| {
+            let mut hasher = DefaultHasher::new();
+            (&schema.name, name).hash(&mut hasher);
+            hasher.finish()
+        };
+        let distinguisher = schema.distinguisher(user, info);
+        let flow = Flow {
+            id: hash(distinguisher),
+            tenant: hash(heavy::tenant(distinguisher)),
+        };
         let detail = Detail {
             schema: schema.clone(),
             info: info.clone(),
@@ -106,7 +115,7 @@ impl Level {
         };
         let mut state = self.state.lock();
         let seats = seats.min(state.request_seats_max).max(1);
-        let arrival = state.set.arrive(flow.finish(), seats, now, detail);
+        let arrival = state.set.arrive(flow, seats, now, detail);
         match arrival {
             Arrival::Running(_) => state.totals.dispatched += 1,
             Arrival::Queued(_) => state.dispatch(now),

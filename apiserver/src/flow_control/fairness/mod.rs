@@ -24,7 +24,7 @@ use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_machinery::status::ApiError;
 use keelson_metrics::{Page, Registry};
 use metrics::{Families, Series};
-use queues::Arrival;
+use queues::{Arrival, GREEDY_STALLED_AFTER};
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -114,7 +114,19 @@ impl Fairness {
                 self.shortage.notified().await;
             }
             self.adjust(Instant::now());
-            tokio::time::sleep(ADJUST_INTERVAL).await;
+            let next_adjustment = tokio::time::Instant::now() + ADJUST_INTERVAL;
+            while tokio::time::Instant::now() < next_adjustment {
+                self.inspect_greedy(Instant::now());
+                tokio::time::sleep(GREEDY_STALLED_AFTER).await;
+            }
+        }
+    }
+
+    fn inspect_greedy(&self, now: Instant) {
+        for level in self.config.load().levels.values() {
+            let mut state = level.state.lock();
+            state.set.inspect_greedy(now);
+            state.dispatch(now);
         }
     }
 

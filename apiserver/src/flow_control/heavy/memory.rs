@@ -2,8 +2,7 @@
 //!
 //! A request waits only while it holds no tree, so no two wait for each other. Nobody waits to read a body: in HTTP/2 an
 //! unread body would use up the connection's window, which the admitted requests need.
-use super::{Lane, POLL_SLICE, RunningRequest, Tenant, move_off, overloaded};
-use bytes::Bytes;
+use super::{POLL_SLICE, RunningRequest, Tenant, move_off, overloaded};
 use keelson_api_common::limits::{LIGHT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
@@ -49,39 +48,6 @@ pub fn hold(bytes: usize) -> Result<(), ApiError> {
     }
     held.bytes += more;
     Ok(())
-}
-
-/// Counts the body of a large request's response against the tenant until it has been sent.
-pub fn until_sent(body: Bytes) -> Bytes {
-    let request = (body.len() > LIGHT_BYTES_MAX).then(current).flatten();
-    let Some(request) = request.filter(|request| request.is_large.load(Ordering::Relaxed)) else {
-        return body;
-    };
-    count_until_sent(body, request.lane().clone())
-}
-
-/// Counts bytes against a lane until their last reference is dropped.
-pub(super) fn count_until_sent(body: Bytes, lane: Arc<Lane>) -> Bytes {
-    // It does not count against the common share: a client that never reads must cost only its own tenant.
-    lane.share.bytes.fetch_add(body.len(), Ordering::Relaxed);
-    Bytes::from_owner(UnsentBody { body, lane })
-}
-
-struct UnsentBody {
-    body: Bytes,
-    lane: Arc<Lane>,
-}
-
-impl AsRef<[u8]> for UnsentBody {
-    fn as_ref(&self) -> &[u8] {
-        &self.body
-    }
-}
-
-impl Drop for UnsentBody {
-    fn drop(&mut self) {
-        self.lane.share.bytes.fetch_sub(self.body.len(), Ordering::Relaxed);
-    }
 }
 
 /// Waits until the current request may build a tree of this size. A large one is built off the shared threads.

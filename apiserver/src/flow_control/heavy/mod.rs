@@ -18,7 +18,7 @@ mod unsent;
 mod writes;
 
 pub use lanes::Lanes;
-pub use memory::{hold, make_room, make_room_for_bytes, resize, until_sent, wait_to_copy};
+pub use memory::{hold, make_room, make_room_for_bytes, resize, wait_to_copy};
 pub use tenant::Tenant;
 pub use unsent::FirstFrame;
 pub use writes::wait_to_store;

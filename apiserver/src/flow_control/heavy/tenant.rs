@@ -1,6 +1,5 @@
 //! Charges the work and the memory of a stream to its tenant, after the stream's request has returned.
 
-use super::memory::count_until_sent;
 use super::{Lane, Lanes, POLL_SLICE, PollSlice, RequestFuture, RequestLimits, WakeSignal, overloaded};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -69,9 +68,11 @@ impl Tenant {
         self.lane().share.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Counts bytes against the tenant until their last reference is dropped.
+    /// Counts a copy of a stored object as held by the tenant until its last reference is dropped.
     pub fn count_until_dropped(&self, bytes: Bytes) -> Bytes {
-        count_until_sent(bytes, self.lane().clone())
+        let lane = self.lane().clone();
+        lane.share.bytes.fetch_add(bytes.len(), Ordering::Relaxed);
+        Bytes::from_owner(HeldBytes { bytes, lane })
     }
 
     /// Runs a piece of a stream's work like a request.
@@ -79,8 +80,7 @@ impl Tenant {
         self.lanes.run(self.limits, work, || {}).await
     }
 
-    /// Runs each poll of a body like a request, and counts each of its pieces until it has been sent. A body that waits
-    /// is no request in progress.
+    /// Runs each poll of a body like a request. A body that waits is no request in progress.
     pub fn run_body(self, body: BodyStream) -> BodyStream {
         let woken = Arc::new(WakeSignal::default());
         let pieces = futures::stream::try_unfold((self, body, woken), |(tenant, mut body, woken)| async move {
@@ -92,15 +92,30 @@ impl Tenant {
                 match polled {
                     Poll::Pending => woken.0.notified().await,
                     Poll::Ready(None) => return Ok(None),
-                    Poll::Ready(Some(piece)) => {
-                        let piece = tenant.count_until_dropped(piece?);
-                        return Ok(Some((piece, (tenant, body, woken))));
-                    }
+                    Poll::Ready(Some(piece)) => return Ok(Some((piece?, (tenant, body, woken)))),
                 }
                 // A body that wakes itself would otherwise keep the thread.
                 tokio::task::coop::consume_budget().await;
             }
         });
         pieces.boxed()
+    }
+}
+
+/// Bytes that count among those which a tenant holds.
+struct HeldBytes {
+    bytes: Bytes,
+    lane: Arc<Lane>,
+}
+
+impl AsRef<[u8]> for HeldBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for HeldBytes {
+    fn drop(&mut self) {
+        self.lane.share.bytes.fetch_sub(self.bytes.len(), Ordering::Relaxed);
     }
 }

@@ -152,11 +152,11 @@ async fn large_writes_wait_only_for_those_of_their_own_tenant() {
 }
 
 #[tokio::test]
-async fn a_response_counts_until_it_is_sent() {
+async fn a_copy_from_the_store_counts_until_it_is_dropped() {
     let lanes = Lanes::new(&Registry::default());
     let unread = start(&lanes, "a", None, async {
-        move_off().await;
-        Ok(until_sent(vec![0; TENANT_BYTES_MAX].into()))
+        let tenant = wait_to_copy().await?.unwrap();
+        Ok(tenant.count_until_dropped(vec![0; TENANT_BYTES_MAX].into()))
     });
     let unread = finish(unread).await;
     let next = |tenant| finish(start(&lanes, tenant, None, async { hold(1 << 20) }));

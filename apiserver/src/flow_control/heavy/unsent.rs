@@ -5,7 +5,8 @@
 //!
 //! 1. Its streams stop running ahead of their clients. Hundreds of slow clients fit into the rest.
 //! 2. Its streams wait, and its reads are refused unless their responses are small. It can still renew a Lease.
-//! 3. Its writes are refused before they run, because the response to a write must not be lost.
+//! 3. All its requests are refused before they run, because the response to a write must not be lost. These refusals have
+//!    no body, so they cannot wait for the client themselves.
 
 use super::{Lane, Tenant};
 use bytes::Bytes;
@@ -13,8 +14,8 @@ use futures::task::AtomicWaker;
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt;
 use keelson_api_common::limits::{
-    STALLED_TIME_MAX, TENANT_READ_AHEAD_BYTES_MAX, TENANT_UNSENT_BYTES_FOR_WRITES_MAX, TENANT_UNSENT_BYTES_MAX,
-    UNCOUNTED_RESPONSE_BYTES_MAX,
+    SMALL_RESPONSE_BYTES_MAX, STALLED_TIME_MAX, TENANT_READ_AHEAD_BYTES_MAX, TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX,
+    TENANT_UNSENT_BYTES_MAX,
 };
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
@@ -29,6 +30,8 @@ use tokio::sync::Notify;
 
 /// The memory that a waiting frame takes besides its payload.
 const FRAME_OVERHEAD_BYTES: usize = 512;
+/// The memory that the HTTP library keeps for a small response that waits, besides its frame: a task and a stream.
+const SMALL_RESPONSE_OVERHEAD_BYTES: usize = 4 << 10;
 /// The bytes by which a stream may always be ahead of its client, so that short events still share a packet.
 const STREAM_READ_AHEAD_BYTES: usize = 16 << 10;
 /// The time between two log lines about the same tenant.
@@ -70,7 +73,7 @@ fn too_much_unread() -> ApiError {
 
 fn is_small(body: &Body) -> bool {
     let length = body.size_hint().exact();
-    length.is_some_and(|length| length <= UNCOUNTED_RESPONSE_BYTES_MAX as u64)
+    length.is_some_and(|length| length <= SMALL_RESPONSE_BYTES_MAX as u64)
 }
 
 /// When a body's first frame is encoded.
@@ -83,9 +86,14 @@ pub enum FirstFrame {
 }
 
 impl Tenant {
-    /// Fails with 429 if the tenant has no room for the response to a write.
-    pub fn admit_write(&self) -> Result<(), ApiError> {
-        if self.lane().unsent.exceeds(TENANT_UNSENT_BYTES_FOR_WRITES_MAX) {
+    /// Returns whether the tenant has no room for even a small response.
+    pub fn has_no_room(&self) -> bool {
+        self.lane().unsent.exceeds(TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX)
+    }
+
+    /// Fails with 429 if the tenant has no room for any response.
+    pub fn admit_request(&self) -> Result<(), ApiError> {
+        if self.has_no_room() {
             return Err(self.refuse());
         }
         Ok(())
@@ -103,13 +111,19 @@ impl Tenant {
     ///
     /// Its consumer must drop each frame without waiting for the next.
     pub fn limit_unsent(&self, body: Body, first_frame: FirstFrame) -> Body {
-        if is_small(&body) {
+        if body.is_end_stream() {
             return body;
         }
+        let is_small = is_small(&body);
+        let overhead_bytes = if is_small {
+            SMALL_RESPONSE_OVERHEAD_BYTES
+        } else {
+            FRAME_OVERHEAD_BYTES
+        };
         let limited = LimitedBody {
             body,
-            account: self.open_account(),
-            has_encoded_frame: first_frame == FirstFrame::Encoded,
+            account: self.open_account(overhead_bytes),
+            has_encoded_frame: is_small || first_frame == FirstFrame::Encoded,
             wait_for_room: None,
         };
         limited.boxed()
@@ -117,7 +131,8 @@ impl Tenant {
 
     /// Returns a body that counts its frames and never waits. It is for a copy of a body that is limited already.
     pub fn count_unsent(&self, body: Body) -> Body {
-        let account = self.open_account();
+        // The copy's size is unknown, so its first frame may be the whole response.
+        let account = self.open_account(SMALL_RESPONSE_OVERHEAD_BYTES);
         body.map_frame(move |frame| account.count(frame)).boxed()
     }
 
@@ -134,9 +149,10 @@ impl Tenant {
         too_much_unread()
     }
 
-    fn open_account(&self) -> Arc<ResponseAccount> {
+    fn open_account(&self, overhead_bytes: usize) -> Arc<ResponseAccount> {
         Arc::new(ResponseAccount {
             lane: self.lane().clone(),
+            overhead_bytes,
             bytes: AtomicUsize::new(0),
             waker: AtomicWaker::new(),
         })
@@ -146,6 +162,8 @@ impl Tenant {
 /// The count of one response's unsent bytes.
 struct ResponseAccount {
     lane: Arc<Lane>,
+    /// What each frame counts besides its payload.
+    overhead_bytes: usize,
     bytes: AtomicUsize,
     /// Wakes the body when one of its frames has been sent.
     waker: AtomicWaker,
@@ -154,7 +172,7 @@ struct ResponseAccount {
 impl ResponseAccount {
     fn count(self: &Arc<Self>, frame: Frame<Bytes>) -> Frame<Bytes> {
         frame.map_data(|payload| {
-            let bytes = payload.len() + FRAME_OVERHEAD_BYTES;
+            let bytes = payload.len() + self.overhead_bytes;
             self.bytes.fetch_add(bytes, Ordering::SeqCst);
             self.lane.unsent.bytes.fetch_add(bytes, Ordering::SeqCst);
             let account = self.clone();
@@ -176,7 +194,7 @@ impl AsRef<[u8]> for UnsentFrame {
 
 impl Drop for UnsentFrame {
     fn drop(&mut self) {
-        let bytes = self.payload.len() + FRAME_OVERHEAD_BYTES;
+        let bytes = self.payload.len() + self.account.overhead_bytes;
         let unsent = &self.account.lane.unsent;
         let before = unsent.bytes.fetch_sub(bytes, Ordering::SeqCst);
         if (before - bytes..before).contains(&TENANT_UNSENT_BYTES_MAX) {

@@ -4,10 +4,10 @@ use super::super::harness::{Store, TABLE, in_time, until, write};
 use super::super::tls::connect;
 use super::*;
 use http::{Request, Response};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use keelson_api_common::limits::{TENANT_UNSENT_BYTES_FOR_WRITES_MAX, TENANT_UNSENT_BYTES_MAX};
+use keelson_api_common::limits::{TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX, TENANT_UNSENT_BYTES_MAX};
 use keelson_client::Body;
 use keelson_client::transport::full;
 use tokio::task::JoinSet;
@@ -114,10 +114,11 @@ async fn status_of(cluster: &Cluster, token: &'static str, path: &str) -> u16 {
     client.send(Method::GET, path, &[("accept", PROTOBUF)]).await
 }
 
-/// Checks that a refused tenant keeps its small reads, delays no other, and has room again when its client has left.
-async fn assert_costs_only_its_tenant(client: StalledClient<'_>) {
+/// Checks the small reads of a refused tenant, that it delays no other, and that it has room again when its client has left.
+async fn assert_costs_only_its_tenant(client: StalledClient<'_>, small_read_status: u16) {
     let cluster = client.cluster;
-    assert_eq!(status_of(cluster, "noisy", &format!("{CONFIG_MAPS}/small")).await, 200);
+    let small_read = status_of(cluster, "noisy", &format!("{CONFIG_MAPS}/small")).await;
+    assert_eq!(small_read, small_read_status);
     assert_eq!(status_of(cluster, "quiet", LARGE).await, 200);
     drop(client);
     until("the tenant has room again", async || {
@@ -148,7 +149,7 @@ async fn unread_responses_of_every_form_use_up_only_their_tenants_share() {
         client
             .repeat_until_refused(Method::GET, &path, &[("accept", accept)], count_max)
             .await;
-        assert_costs_only_its_tenant(client).await;
+        assert_costs_only_its_tenant(client, 200).await;
     }
 }
 
@@ -167,7 +168,7 @@ async fn unread_watches_count_over_http1_and_websockets() {
         }
         client.repeat_until_refused(Method::GET, &path, &headers, 40).await;
         drop(other_client);
-        assert_costs_only_its_tenant(client).await;
+        assert_costs_only_its_tenant(client, 200).await;
     }
 }
 
@@ -184,11 +185,63 @@ async fn unread_responses_to_writes_count_too() {
         .await;
     let path = format!("{CONFIG_MAPS}/medium");
     assert_eq!(client.send(Method::PATCH, &path, &headers).await, 200);
-    let count_max = (TENANT_UNSENT_BYTES_FOR_WRITES_MAX - TENANT_UNSENT_BYTES_MAX) / MEDIUM_BYTES + 8;
+    let count_max = (TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX - TENANT_UNSENT_BYTES_MAX) / MEDIUM_BYTES + 8;
     client
         .repeat_until_refused(Method::PATCH, &path, &headers, count_max)
         .await;
-    assert_costs_only_its_tenant(client).await;
+    assert_costs_only_its_tenant(client, 429).await;
+}
+
+/// Sends GETs over new connections until a response has no body. Returns that response, and the clients.
+async fn send_until_without_body<'a>(
+    cluster: &'a Cluster,
+    token: &'static str,
+    path: &str,
+) -> (Response<Incoming>, Vec<StalledClient<'a>>) {
+    const REQUESTS_PER_CONNECTION: usize = 200;
+    const RESPONSE_BYTES_MIN: usize = 4 << 10;
+    let mut clients = Vec::new();
+    for _ in 0..=TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX / RESPONSE_BYTES_MIN / REQUESTS_PER_CONNECTION {
+        let mut client = StalledClient::over_http2(cluster, token).await;
+        let send = |_| {
+            let request = Request::get(format!("https://localhost{path}")).header("accept", PROTOBUF);
+            let request = request.header("authorization", format!("Bearer {token}"));
+            client
+                .http2
+                .as_mut()
+                .unwrap()
+                .send_request(request.body(full("")).unwrap())
+        };
+        // One after another, they would take so long that the server closes the first connections as idle.
+        let responses = in_time(join_all((0..REQUESTS_PER_CONNECTION).map(send))).await;
+        client.responses.extend(responses.into_iter().map(Result::unwrap));
+        let without_body = client.responses.pop_if(|response| response.body().is_end_stream());
+        clients.push(client);
+        if let Some(response) = without_body {
+            return (response, clients);
+        }
+    }
+    panic!("unread responses to {token:?} are not charged");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_responses_and_refusals_count_too() {
+    let (cluster, _) = start(0).await;
+    let small = config_map("7000", json!({"a": "x".repeat(7000)}));
+    cluster.admin().create(CONFIG_MAPS, small).await;
+    let path = format!("{CONFIG_MAPS}/7000");
+    for (token, last_status) in [("noisy", 429), ("not a token", 401)] {
+        let (last_response, clients) = send_until_without_body(&cluster, token, &path).await;
+        assert_eq!(last_response.status(), last_status);
+        let warning = last_response.headers()["warning"].to_str().unwrap();
+        assert!(warning.contains("too many unread responses"), "{warning}");
+        assert_eq!(status_of(&cluster, "quiet", &path).await, 200);
+        drop(clients);
+        until("the tenant has room again", async || {
+            status_of(&cluster, "noisy", &path).await == 200
+        })
+        .await;
+    }
 }
 
 #[tokio::test]

@@ -2,16 +2,54 @@
 //!
 //! Each queue is charged the seat-seconds that its requests use, and the queue with the lowest charge goes next.
 //! A queue exists only while it has requests. A new one starts at the virtual time, the mean charge of a busy queue.
+//!
+//! A tenant can create any number of ServiceAccounts, each of which is a flow. So the flows of one tenant share a part of
+//! the queues, and the stalled requests of one of them hold back all.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
 
 /// What a request is charged for each seat until its real duration is known, in seconds.
 pub const ESTIMATED_SECONDS: f64 = 0.003;
 /// A request that runs for longer is stalled: it most likely waits for a webhook or for its client.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
-/// How many times the limit may be held by stalled requests before other flows have to wait for them.
+/// The same time for a tenant that holds most of a level's seats. It could otherwise delay the others by a second at will.
+pub const GREEDY_STALLED_AFTER: Duration = Duration::from_millis(20);
+/// The fewest seats with which a tenant counts as greedy. A tiny level is meant to make its users wait for each other.
+const GREEDY_SEATS_MIN: usize = 10;
+/// How many times the limit may be held by stalled requests before other tenants have to wait for them.
 const STALLED_FACTOR: usize = 3;
+/// The flows of one tenant use one part in so many of the queues, or one hand if that is more.
+const TENANT_QUEUES_DIVISOR: usize = 4;
+
+/// The hashes by which the requests of a level are told apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Flow {
+    pub id: u64,
+    /// It equals `id` unless the tenant can have further flows.
+    pub tenant: u64,
+}
+
+impl Flow {
+    /// Returns the distinct queues that this flow may use.
+    fn hand(self, queues: usize, hand: usize) -> Vec<usize> {
+        if self.tenant == self.id {
+            return deal(self.id, queues, hand);
+        }
+        let mut dealt = Vec::new();
+        for rank in deal(self.id, (queues / TENANT_QUEUES_DIVISOR).max(hand.min(queues)), hand) {
+            let mut hasher = DefaultHasher::new();
+            (self.tenant, rank).hash(&mut hasher);
+            let mut card = (hasher.finish() % queues as u64) as usize;
+            while dealt.contains(&card) {
+                card = (card + 1) % queues;
+            }
+            dealt.push(card);
+        }
+        dealt
+    }
+}
 
 /// What happens to a request that finds no free seat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +74,7 @@ pub enum Arrival {
 }
 
 pub struct Request<T> {
-    flow: u64,
+    flow: Flow,
     pub seats: usize,
     /// The index of its queue, or `None` if it never waited.
     pub queue: Option<usize>,
@@ -63,7 +101,7 @@ pub struct QueueSet<T> {
     running_seats: usize,
     waiting_seats: usize,
     stalled_seats: usize,
-    stalled_seats_by_flow: BTreeMap<u64, usize>,
+    stalled_seats_by_tenant: BTreeMap<u64, usize>,
     peak_demand: usize,
     virtual_time: f64,
 }
@@ -93,7 +131,7 @@ impl<T> QueueSet<T> {
             running_seats: 0,
             waiting_seats: 0,
             stalled_seats: 0,
-            stalled_seats_by_flow: BTreeMap::new(),
+            stalled_seats_by_tenant: BTreeMap::new(),
             peak_demand: 0,
             virtual_time: 0.0,
         }
@@ -101,17 +139,17 @@ impl<T> QueueSet<T> {
 
     /// Returns whether a request has room to start.
     ///
-    /// Stalled requests count only against the flows that have some. A request wider than the limit runs alone.
-    fn fits(&self, flow: u64, seats: usize) -> bool {
+    /// Stalled requests count only against the tenants that have some. A request wider than the limit runs alone.
+    fn fits(&self, flow: Flow, seats: usize) -> bool {
         let mut taken = self.running_seats;
-        if !self.stalled_seats_by_flow.contains_key(&flow) {
+        if !self.stalled_seats_by_tenant.contains_key(&flow.tenant) {
             taken -= self.stalled_seats.min(self.limit.saturating_mul(STALLED_FACTOR));
         }
         self.overflow == Overflow::Run || taken == 0 || taken + seats <= self.limit
     }
 
     /// Takes a request of at least one seat. Call [`QueueSet::dispatch`] if it is queued.
-    pub fn arrive(&mut self, flow: u64, seats: usize, now: Instant, detail: T) -> Arrival {
+    pub fn arrive(&mut self, flow: Flow, seats: usize, now: Instant, detail: T) -> Arrival {
         self.peak_demand = self.peak_demand.max(self.running_seats + self.waiting_seats + seats);
         self.next_id += 1;
         let id = self.next_id;
@@ -133,7 +171,8 @@ impl<T> QueueSet<T> {
         let Overflow::Queue { queues, hand, length } = self.overflow else {
             return Arrival::Rejected("concurrency-limit");
         };
-        let open = deal(flow, queues, hand)
+        let open = flow
+            .hand(queues, hand)
             .into_iter()
             .filter_map(|index| match self.queues.get(&index) {
                 Some(queue) => (queue.waiting.len() < length).then_some((queue.seats, index)),
@@ -157,10 +196,11 @@ impl<T> QueueSet<T> {
 
     /// Returns the index of the queue whose first request may start now.
     fn next_queue(&self) -> Option<usize> {
-        let best = |with_stalled_flows: bool| {
+        let best = |with_stalled_tenants: bool| {
             let heads = self.queues.iter().filter_map(|(index, queue)| {
                 let request = self.requests.get(queue.waiting.front()?)?;
-                let is_eligible = with_stalled_flows || !self.stalled_seats_by_flow.contains_key(&request.flow);
+                let is_eligible =
+                    with_stalled_tenants || !self.stalled_seats_by_tenant.contains_key(&request.flow.tenant);
                 is_eligible.then_some((queue.charge + request.seats as f64 * ESTIMATED_SECONDS, *index, request))
             });
             let (_, index, request) = heads.min_by(|a, b| a.0.total_cmp(&b.0))?;
@@ -198,12 +238,12 @@ impl<T> QueueSet<T> {
             None => self.waiting_seats -= request.seats,
         }
         if request.is_stalled
-            && let Some(seats) = self.stalled_seats_by_flow.get_mut(&request.flow)
+            && let Some(seats) = self.stalled_seats_by_tenant.get_mut(&request.flow.tenant)
         {
             self.stalled_seats -= request.seats;
             *seats -= request.seats;
             if *seats == 0 {
-                self.stalled_seats_by_flow.remove(&request.flow);
+                self.stalled_seats_by_tenant.remove(&request.flow.tenant);
             }
         }
         let Some(index) = request.queue else {
@@ -228,20 +268,50 @@ impl<T> QueueSet<T> {
     /// Marks the stalled requests, and frees the seats of those that have run for `hold_max`.
     pub fn inspect(&mut self, now: Instant, hold_max: Duration) {
         let mut overdue = Vec::new();
-        for (id, request) in &mut self.requests {
-            let Some(age) = request.started.map(|started| now.duration_since(started)) else {
-                continue;
-            };
-            if age >= hold_max {
-                overdue.push(*id);
-            } else if age >= STALLED_AFTER && !request.is_stalled {
-                request.is_stalled = true;
-                self.stalled_seats += request.seats;
-                *self.stalled_seats_by_flow.entry(request.flow).or_default() += request.seats;
+        let mut stalled = Vec::new();
+        for (id, request) in &self.requests {
+            match request.started.map(|started| now.duration_since(started)) {
+                Some(age) if age >= hold_max => overdue.push(*id),
+                Some(age) if age >= STALLED_AFTER => stalled.push(*id),
+                _ => {}
             }
+        }
+        for id in stalled {
+            self.mark_stalled(id);
         }
         for id in overdue {
             self.remove(id, now);
+        }
+    }
+
+    /// Marks the stalled requests of a tenant that holds more than half of the seats while requests wait.
+    pub fn inspect_greedy(&mut self, now: Instant) {
+        if self.waiting_seats == 0 {
+            return;
+        }
+        let mut seats_by_tenant = BTreeMap::<u64, usize>::new();
+        let mut old_requests = Vec::new();
+        for (id, request) in &self.requests {
+            let Some(started) = request.started else { continue };
+            *seats_by_tenant.entry(request.flow.tenant).or_default() += request.seats;
+            if now.duration_since(started) >= GREEDY_STALLED_AFTER {
+                old_requests.push((*id, request.flow.tenant));
+            }
+        }
+        let greedy_seats = (self.limit / 2 + 1).max(GREEDY_SEATS_MIN);
+        for (id, tenant) in old_requests {
+            if seats_by_tenant[&tenant] >= greedy_seats {
+                self.mark_stalled(id);
+            }
+        }
+    }
+
+    fn mark_stalled(&mut self, id: u64) {
+        let request = self.requests.get_mut(&id);
+        if let Some(request) = request.filter(|request| !request.is_stalled) {
+            request.is_stalled = true;
+            self.stalled_seats += request.seats;
+            *self.stalled_seats_by_tenant.entry(request.flow.tenant).or_default() += request.seats;
         }
     }
 
