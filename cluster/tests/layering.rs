@@ -328,7 +328,6 @@ const QUEUES_WITHOUT_SHARES: &[(&str, &str)] = &[
     ("apiserver/storage/src/etcd3.rs", "one watch has it"),
     ("apiserver/storage/src/memory.rs", "only tests use it"),
     ("apiserver/webhooks/src/endpoint.rs", "one slow webhook has it"),
-    ("base/otlp/src/lib.rs", "traces are a sample"),
     ("base/stdx/src/log_file.rs", "it only wakes a thread"),
     ("kubelet/src/server/spdy/session.rs", "one session has it"),
     ("scheduler/src/scheduler/mod.rs", "the pod stays in its queue"),

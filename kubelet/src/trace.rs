@@ -20,6 +20,7 @@ pub async fn cause(client: &Client, pod: &Pod) -> Option<Context> {
 /// One step of a pod's worker.
 pub fn pod_step(name: &str, pod: &Pod, cause: Option<Context>) -> Span {
     Span::new(SERVICE, name, cause)
+        .charged_to(pod.namespace())
         .with("k8s.pod.uid", pod.uid())
         .with("k8s.pod.name", pod.name())
         .with("k8s.namespace.name", pod.namespace())

@@ -2,6 +2,7 @@
 
 pub mod causes;
 
+use crate::flow_control::heavy;
 use http::Request;
 use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::Body;
@@ -21,7 +22,13 @@ pub fn request(request: &Request<Body>, info: &RequestInfo, user: &UserInfo, adm
         user.groups.iter().any(is_trusted) || (user.is_component() && keelson_trace::causes::has_trace(*caller))
     });
     let name = std::fmt::from_fn(|f| write!(f, "{} {}", request.method(), route(info)));
-    let mut span = Span::new(SERVICE, name, parent).kind(Kind::Server);
+    // What a component does in a namespace counts for that namespace. Any other user could name any namespace.
+    let tenant = if user.is_component() && !info.namespace.is_empty() {
+        &info.namespace
+    } else {
+        heavy::tenant(&user.name)
+    };
+    let mut span = Span::new(SERVICE, name, parent).kind(Kind::Server).charged_to(tenant);
     span.edit(|record| record.link = caller.filter(|_| parent.is_none()));
     span.with("http.request.method", request.method())
         .with("url.path", &info.path)

@@ -1,14 +1,15 @@
 //! Exports the spans of `keelson-trace` by OTLP over gRPC, without TLS, as upstream's components do.
 //!
-//! Invariant: a collector that is slow or away costs spans, and never time or more than a bounded queue.
+//! Invariant: a collector that is slow or away costs spans, and never time or more than a bounded queue. When that
+//! is full, the tenant with the most spans in it loses.
 
 pub mod messages;
 
 use keelson_grpc::Dialer;
 use keelson_net::client::Route;
+use keelson_stdx::fair::{self, Tenant};
 use keelson_trace::{MILLION, Record};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
 
 /// Spans that wait, each of about a kilobyte.
@@ -66,28 +67,38 @@ impl Config {
     /// replace `service.name`.
     pub fn install(&self, service: &'static str, attributes: &[(&'static str, String)]) -> Result<(), String> {
         let channel = self.dialer()?.lazy(&Endpoint::from_static("http://collector"));
-        let (queue, queued) = mpsc::channel(QUEUED_MAX);
-        keelson_trace::install(
-            service,
-            self.rate()?,
-            Box::new(move |record| drop(queue.try_send(record))),
-        );
+        let (sink, queued) = queue();
+        keelson_trace::install(service, self.rate()?, sink);
         tokio::spawn(run(queued, channel, attributes.to_vec()));
         Ok(())
     }
 }
 
-async fn run(mut queued: mpsc::Receiver<Box<Record>>, channel: Channel, attributes: Vec<(&'static str, String)>) {
-    let (mut batch, mut is_failing) = (Vec::new(), false);
-    while queued.recv_many(&mut batch, BATCH_MAX).await > 0 {
-        let request = messages::Request::new(batch.drain(..).map(|record| *record), &attributes);
+/// Returns the two ends of the queue in which spans wait for their export.
+fn queue() -> (keelson_trace::Sink, fair::Receiver<Box<Record>>) {
+    let (sender, receiver) = fair::queue(QUEUED_MAX);
+    let cluster = Tenant::named(());
+    let sink = move |record: Box<Record>| {
+        // Traces are a sample, so nothing counts the spans that are lost.
+        let _lost = sender.send(record.context.tenant.unwrap_or(cluster), 1, record);
+    };
+    (Box::new(sink), receiver)
+}
+
+async fn run(mut queued: fair::Receiver<Box<Record>>, channel: Channel, attributes: Vec<(&'static str, String)>) {
+    let mut is_failing = false;
+    while let Some(first) = queued.receive().await {
+        let further = std::iter::from_fn(|| queued.try_receive());
+        let batch = Vec::from_iter(std::iter::once(first).chain(further).take(BATCH_MAX));
+        let is_full = batch.len() == BATCH_MAX;
+        let request = messages::Request::new(batch.into_iter().map(|record| *record), &attributes);
         let sent = tokio::time::timeout(EXPORT_TIMEOUT, send(channel.clone(), request)).await;
         let sent = sent.unwrap_or_else(|elapsed| Err(elapsed.into()));
         if let (Err(error), false) = (&sent, is_failing) {
             tracing::warn!(%error, "export spans; they are dropped until the collector takes them");
         }
         is_failing = sent.is_err();
-        if queued.len() < BATCH_MAX {
+        if !is_full {
             tokio::time::sleep(BATCH_WAIT).await;
         }
     }
@@ -107,4 +118,27 @@ async fn send(channel: Channel, request: messages::Request) -> Result<(), keelso
         )
         .await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use keelson_trace::Span;
+
+    #[test]
+    fn a_tenant_that_fills_the_queue_loses_only_its_own_spans() {
+        let (sink, mut queued) = queue();
+        keelson_trace::install("test", MILLION, sink);
+        let trace_request = |tenant: &str| {
+            let request = Span::new("test", tenant, None).charged_to(tenant);
+            drop(Span::following("test", tenant, request.context()));
+        };
+        for _ in 0..QUEUED_MAX {
+            trace_request("noisy");
+        }
+        trace_request("quiet");
+        let spans = Vec::from_iter(std::iter::from_fn(|| queued.try_receive()));
+        assert_eq!(spans.len(), QUEUED_MAX);
+        assert_eq!(spans.iter().filter(|span| span.name == "quiet").count(), 2);
+    }
 }

@@ -1,6 +1,7 @@
 //! The place of a span in its trace, and the header that carries it to another process.
 
 use http::HeaderMap;
+use keelson_stdx::fair::Tenant;
 use std::cell::Cell;
 use std::fmt;
 
@@ -13,6 +14,8 @@ pub struct Context {
     pub trace: u128,
     pub span: u64,
     pub is_sampled: bool,
+    /// Whose share of the export queue the span and its children take. The header does not carry it.
+    pub tenant: Option<Tenant>,
 }
 
 /// A span and its service.
@@ -43,6 +46,7 @@ impl Context {
             trace,
             span,
             is_sampled: flags & 1 == 1,
+            tenant: None,
         })
     }
 
@@ -82,6 +86,7 @@ mod tests {
             trace: 0xab,
             span: 7,
             is_sampled: true,
+            tenant: None,
         };
         let text = good.to_string();
         assert_eq!(Context::parse(&text), Some(good));

@@ -1,6 +1,7 @@
 //! A span from its beginning to its export, and the future that makes it the current one.
 
 use crate::context::{CURRENT, Context, Current};
+use keelson_stdx::fair::Tenant;
 use std::fmt::Display;
 use std::pin::Pin;
 use std::task::Poll;
@@ -55,6 +56,7 @@ impl Span {
                 trace,
                 span: rand::random::<u64>().max(1),
                 is_sampled: true,
+                tenant: parent.and_then(|parent| parent.tenant),
             },
             parent: parent.map(|parent| parent.span),
             link: None,
@@ -100,6 +102,13 @@ impl Span {
     /// Sets its side of a call.
     pub fn kind(mut self, kind: Kind) -> Span {
         self.edit(|record| record.kind = kind);
+        self
+    }
+
+    /// Charges it and its later children to the tenant of this name.
+    #[inline]
+    pub fn charged_to(mut self, tenant: impl std::hash::Hash) -> Span {
+        self.edit(|record| record.context.tenant = Some(Tenant::named(tenant)));
         self
     }
 

@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 
 /// A `Tenant` identifies whoever is charged. It is a hash with a secret key, so nobody can choose a name that shares
 /// another tenant's account.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tenant(u64);
 
 impl Tenant {
