@@ -2,10 +2,13 @@
 
 use crate::request::item;
 use crate::view::{self, Lookup, View, built_in, condition};
-use crate::{Insight, List, Request, Result};
+use crate::{Insight, List, Request, Result, excerpt};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{meta, tree};
 use serde_json::{Value, json};
+
+/// How much of the scheduler's message is shown. It names every resource that a pod lacks, and a pod can ask for thousands.
+const MESSAGE_CHARS_MAX: usize = 2000;
 
 /// For one pod, the verdict of each node. For a list, what the scheduler last said of each pod that waits.
 pub async fn list(insight: &Insight, view: &View, request: &Request) -> Result<List> {
@@ -19,7 +22,7 @@ pub async fn list(insight: &Insight, view: &View, request: &Request) -> Result<L
         return pods
             .iter()
             .take(limit)
-            .map(|pod| pod.tree(kind).map(|pod| explanation(&pod, None)))
+            .map(|pod| view.keep(explanation(&pod.tree(kind)?, None)))
             .collect();
     }
     view.require_get("pods", &request.name).await?;
@@ -40,13 +43,14 @@ pub async fn list(insight: &Insight, view: &View, request: &Request) -> Result<L
     let (_turn, mut unbound) = (insight.explaining.lock().await, pod.clone());
     tree::remove(&mut unbound, "spec", "nodeName");
     let verdicts = explain(client, unbound).await.map_err(ApiError::bad_request)?;
-    Ok(List::from_iter([explanation(&pod, Some(verdicts))]))
+    Ok(List::from_iter([view.keep(explanation(&pod, Some(verdicts)))?]))
 }
 
 fn explanation(pod: &Value, verdicts: Option<Value>) -> Value {
     let (namespace, name) = (meta::namespace(pod), meta::name(pod));
-    let mut fields = verdicts
-        .unwrap_or_else(|| json!({"message": condition(pod, "PodScheduled")["message"], "best": [], "nodes": []}));
+    let message = condition(pod, "PodScheduled")["message"].as_str();
+    let message = message.map(|message| excerpt(message, MESSAGE_CHARS_MAX));
+    let mut fields = verdicts.unwrap_or_else(|| json!({"message": message, "best": [], "nodes": []}));
     fields["pod"] = json!({"namespace": namespace, "name": name, "node": pod["spec"]["nodeName"], "nominatedNode": pod["status"]["nominatedNodeName"]});
     item(namespace, name, fields)
 }

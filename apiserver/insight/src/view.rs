@@ -18,6 +18,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 const WARNINGS_MAX: usize = 20;
+/// The number of remembered decisions at which those about single objects are no longer added. Objects choose those names.
+const NAMED_DECISIONS_MAX: usize = 1000;
+const NAME_BYTES_MAX: usize = 253;
 /// The number of Events in one read from the store. Each may have a megabyte.
 const EVENTS_PER_READ: u64 = 8;
 /// The size at which [`View::events`] stops reading.
@@ -181,7 +184,10 @@ impl View {
             self.warn("an authorizer has failed, so objects may be missing".into());
             false
         });
-        self.decisions.lock().insert(key, is_allowed);
+        let mut decisions = self.decisions.lock();
+        if name.is_empty() || (decisions.len() < NAMED_DECISIONS_MAX && name.len() <= NAME_BYTES_MAX) {
+            decisions.insert(key, is_allowed);
+        }
         is_allowed
     }
 

@@ -8,8 +8,10 @@
 
 mod scalar;
 mod tree;
+mod write;
 
 pub use scalar::boolean;
+pub use write::to_string;
 
 use serde_json::Value;
 use tree::Scalars;
@@ -60,11 +62,6 @@ pub fn parse_all(bytes: &[u8]) -> Result<Vec<Value>, Error> {
 /// Reads a file of names and secrets, in which `007` and `no` are texts. Every scalar but null is a string.
 pub fn parse_texts(bytes: &[u8]) -> Result<Value, Error> {
     tree::build(&keelson_stdx::decode_text(bytes).map_err(Error)?, Scalars::Texts).map(|document| document.value)
-}
-
-/// Writes a tree, so that [`parse`] returns it again.
-pub fn to_string(value: &Value) -> Result<String, String> {
-    serde_saphyr::to_string(value).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use super::Job;
 use super::residents::{Residents, Verdict};
 use crate::Result;
-use crate::node_response::{NodeError, NodeResponse};
+use crate::node_response::{NODE_TIMEOUT, NodeError, NodeResponse};
 use futures::future::{BoxFuture, FutureExt, try_join_all};
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt};
 use jiff::Timestamp;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// JSON takes up to six bytes for one, and a line may end with a whole record more.
 const RECORD_BYTES_MAX: usize = 16 * LINE_BYTES_MAX;
-/// How long a node may search without a match.
+/// How long a node that has run a selected pod may search without a match.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 /// New lines are held so long, or up to so many bytes, for those of other nodes.
 const WINDOW: Duration = Duration::from_millis(400);
@@ -187,12 +187,31 @@ impl Merge {
         Ok(is_admitted)
     }
 
-    /// The next of a node's past lines. The source is lost if it breaks before the end of these.
-    async fn next_past(&self, mut source: Source, residents: &mut Residents) -> Result<Option<(Source, Option<Line>)>> {
+    /// Returns the next of a node's past lines. The source is lost if it breaks or takes too long before the end of these.
+    async fn next_past(&self, source: Source, residents: &mut Residents) -> Result<Option<(Source, Option<Line>)>> {
         let node = source.node.clone();
         let has_pod = source.has_pod;
-        while let Ok(read) = tokio::time::timeout(SILENCE_MAX, source.next()).await {
-            let (same, Some(record)) = read? else { break };
+        // No line goes out meanwhile. So only a node that may have lines for this reader is given time to search.
+        let patience = async {
+            tokio::time::sleep(NODE_TIMEOUT).await;
+            if has_pod || self.job.may_have_run_on(&node).await? {
+                tokio::time::sleep(SILENCE_MAX - NODE_TIMEOUT).await;
+            }
+            Ok(None)
+        };
+        let next = tokio::select! {
+            biased;
+            next = self.read_past(source, residents) => next,
+            gave_up = patience => gave_up,
+        }?;
+        if next.is_none() {
+            self.fail(&node, has_pod, "its response has broken off").await;
+        }
+        Ok(next)
+    }
+
+    async fn read_past(&self, mut source: Source, residents: &mut Residents) -> Result<Option<(Source, Option<Line>)>> {
+        while let (same, Some(record)) = source.next().await? {
             source = same;
             match record {
                 Record::Line(mut line) => {
@@ -202,12 +221,13 @@ impl Merge {
                 }
                 Record::CaughtUp { .. } => return Ok(Some((source, None))),
                 Record::Warning { warning } => {
-                    let warning = format!("node {node} says: {}", crate::excerpt(&warning, 200));
-                    self.report(&node, has_pod, warning).await;
+                    let warning = format!("node {} says: {}", source.node, crate::excerpt(&warning, 200));
+                    self.report(&source.node, source.has_pod, warning).await;
                 }
             }
+            // Without a pause, a node that never stops sending would outlast its deadline.
+            tokio::task::coop::consume_budget().await;
         }
-        self.fail(&node, has_pod, "its response has broken off").await;
         Ok(None)
     }
 
@@ -285,15 +305,18 @@ impl Merge {
             tokio::select! {
                 Some(read) = reading.next() => {
                     let (source, record) = read?;
-                    if record.is_none() {
-                        open.remove(&source.node);
-                        continue;
-                    }
+                    let mut is_wanted = source.has_pod && record.is_some();
                     if let Some(Record::Line(mut line)) = record
                         && self.admits(&mut residents, &source, &mut line).await?
                     {
                         newest.insert(line.node.clone(), line.time);
                         window.push(line);
+                        is_wanted = true;
+                    }
+                    // A review opens the node again when it has a selected pod.
+                    if !is_wanted {
+                        open.remove(&source.node);
+                        continue;
                     }
                     reading.push(source.next());
                 }

@@ -81,6 +81,20 @@ impl Job {
             .await
     }
 
+    /// Returns whether a node may have the lines of a deleted pod that the reader may see.
+    async fn may_have_run_on(&self, node: &str) -> Result<bool> {
+        let Some(journal) = &self.journal else {
+            return Ok(self.view.may("get", "", "pods/log", "", "").await);
+        };
+        for depth in [Depth::Placements, Depth::AllRings] {
+            let deleted = journal.deleted_pods(&self.view, &self.filter.query, depth).await?;
+            if deleted.iter().any(|placement| placement.node == node) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// The nodes to ask, each with whether a selected pod is on it now.
     async fn nodes(&self, with_past: bool) -> Result<BTreeMap<String, bool>> {
         let (cluster, query, mut nodes) = (self.view.unchecked(), &self.filter.query, BTreeMap::new());

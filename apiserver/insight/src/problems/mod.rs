@@ -14,6 +14,7 @@ mod workloads;
 
 pub use problem::{Problem, Severity};
 
+use crate::account::Charge;
 use crate::view::{View, built_in};
 use crate::{List, Result, excerpt};
 use jiff::Timestamp;
@@ -23,10 +24,11 @@ use keelson_machinery::labels::Selector;
 use keelson_machinery::tree::text;
 use keelson_machinery::{meta, work};
 use problem::{Layer, Subject};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+/// The problems in a response, and those that a survey keeps of one namespace.
 const PROBLEMS_MAX: usize = 1000;
 /// The objects of one manifest arrive one by one, and controllers take a moment. Nothing younger is judged.
 const SETTLE_SECONDS: i64 = 5;
@@ -44,6 +46,12 @@ struct Survey<'a> {
     pods: Arc<[Arc<Object>]>,
     /// By [`Problem::identity`].
     problems: BTreeMap<String, Problem>,
+    problem_bytes: usize,
+    /// The number of problems that were found in each namespace, including those that are not kept.
+    problem_counts: HashMap<String, usize>,
+    /// The last problem that was not kept.
+    discarded: Option<Problem>,
+    charge: Charge,
     /// The problem of each node that is lost, and of each that is under pressure.
     lost_nodes: HashMap<String, Problem>,
     pressed_nodes: HashMap<String, Problem>,
@@ -71,6 +79,10 @@ pub async fn survey(view: &View) -> Result<Vec<Problem>> {
         now: Timestamp::now(),
         pods: pods.into(),
         problems: BTreeMap::new(),
+        problem_bytes: 0,
+        problem_counts: HashMap::new(),
+        discarded: None,
+        charge: view.charge(),
         lost_nodes: HashMap::new(),
         pressed_nodes: HashMap::new(),
         has_usable_node: false,
@@ -83,9 +95,20 @@ pub async fn survey(view: &View) -> Result<Vec<Problem>> {
     Box::pin(survey.control_plane()).await?;
     Box::pin(survey.nodes()).await?;
     Box::pin(survey.storage()).await?;
+    survey.charge_problems()?;
     Box::pin(survey.check_pods()).await?;
+    survey.charge_problems()?;
     Box::pin(survey.workloads()).await?;
+    survey.charge_problems()?;
     Box::pin(survey.network()).await?;
+    survey.charge_problems()?;
+    for (namespace, count) in &survey.problem_counts {
+        if *count > PROBLEMS_MAX {
+            view.warn(format!(
+                "namespace {namespace} has more than {PROBLEMS_MAX} problems, and some are left out"
+            ));
+        }
+    }
     let mut problems = Vec::from_iter(survey.problems.into_values());
     problems.retain(|problem| {
         view.namespace.is_empty() || problem.subject.namespace == view.namespace || !problem.affected.is_empty()
@@ -98,11 +121,27 @@ pub async fn list(view: &View) -> Result<List> {
     let problems = survey(view).await?;
     if problems.len() > PROBLEMS_MAX {
         view.warn(format!(
-            "these are the worst {PROBLEMS_MAX} of {} problems",
+            "these are {PROBLEMS_MAX} of {} problems: the worst of each namespace",
             problems.len()
         ));
     }
-    Ok(problems.iter().take(PROBLEMS_MAX).map(Problem::item).collect())
+    let shown = worst_of_each_namespace(&problems);
+    shown.into_iter().map(|problem| view.keep(problem.item())).collect()
+}
+
+/// Returns at most [`PROBLEMS_MAX`] problems in their order. The namespaces that have the most lose their last ones.
+fn worst_of_each_namespace(problems: &[Problem]) -> Vec<&Problem> {
+    let mut counts = HashMap::<&str, usize>::new();
+    let mut ranked = Vec::new();
+    for (position, problem) in problems.iter().enumerate() {
+        let rank = counts.entry(&problem.subject.namespace).or_default();
+        *rank += 1;
+        ranked.push((*rank, position));
+    }
+    ranked.sort_unstable();
+    ranked.truncate(PROBLEMS_MAX);
+    ranked.sort_unstable_by_key(|(_, position)| *position);
+    ranked.into_iter().map(|(_, position)| &problems[position]).collect()
 }
 
 /// What a component has said, as the end of a sentence.
@@ -137,9 +176,23 @@ impl Survey<'_> {
     /// Adds a problem, or finds the one with the same cause.
     fn add(&mut self, problem: Problem) -> &mut Problem {
         let severity = problem.severity;
+        let namespace = &problem.subject.namespace;
+        if !self.problems.contains_key(&problem.identity) {
+            let count = self.problem_counts.entry(namespace.clone()).or_default();
+            *count += usize::from(!namespace.is_empty());
+            if *count > PROBLEMS_MAX {
+                return self.discarded.insert(problem);
+            }
+            self.problem_bytes += problem.size_bytes();
+        }
         let known = self.problems.entry(problem.identity.clone()).or_insert(problem);
         known.severity = known.severity.min(severity);
         known
+    }
+
+    /// Charges the problems that were found so far to the reader's tenant.
+    fn charge_problems(&mut self) -> Result<()> {
+        self.charge.set(self.problem_bytes)
     }
 
     /// Seconds since a time; 0 if there is none.
@@ -225,15 +278,27 @@ impl Survey<'_> {
                     EVENTS_MAX,
                 )
                 .await?;
-            let decode = decoder("events", "involvedObject(uid),type,reason,message,lastTimestamp")?;
+            let decode = decoder(
+                "events",
+                "involvedObject(kind,name,uid),type,reason,message,lastTimestamp",
+            )?;
+            // Admission judges a worker's Event by the kind and the name in it, so the uid alone proves nothing.
+            let is_about_object = |subject: &Value| {
+                subject["uid"] == meta::uid(object)
+                    && subject["name"] == meta::name(object)
+                    && subject["kind"] == object["kind"]
+            };
             let own = events
                 .iter()
                 .map(decode)
-                .filter(|event| event["type"] == "Warning" && event["involvedObject"]["uid"] == meta::uid(object));
-            let mut own = Vec::from_iter(own.map(|mut event| {
-                event["message"] = quote(&event["message"]).into();
-                event
-            }));
+                .filter(|event| event["type"] == "Warning" && is_about_object(&event["involvedObject"]));
+            let shortened = |event: Value| {
+                let reason = quote(&event["reason"]);
+                let message = quote(&event["message"]);
+                let event = json!({"reason": reason, "message": message, "lastTimestamp": event["lastTimestamp"]});
+                self.view.keep(event)
+            };
+            let mut own = own.map(shortened).collect::<Result<Vec<_>>>()?;
             own.sort_by_key(|event| self.age(&event["lastTimestamp"]));
             self.warnings.insert(group.clone(), own);
         }

@@ -5,14 +5,23 @@ use crate::Result;
 use crate::view::{Lookup, built_in};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_machinery::labels::Selector;
+use keelson_machinery::size::Size;
 use keelson_machinery::tree::{is_empty, items, text};
 use serde_json::Value;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// The labels of the pod templates of each namespace that was needed.
-type Templates = HashMap<String, Vec<Value>>;
+/// The memory that the labels of one namespace's pod templates may take.
+const TEMPLATES_BYTES_MAX: usize = 4 << 20;
+
+/// The pod templates of the last namespace that was needed. Objects are examined in the order of their namespaces.
+#[derive(Default)]
+struct Templates {
+    namespace: String,
+    /// The labels of each template, or `None` if they are too large to keep.
+    labels: Option<Vec<Value>>,
+}
 
 /// Returns what the ingress controller has noted on an Ingress about the setting `ingress-isolation`.
 fn isolation(ingress: &Value) -> Option<Problem> {
@@ -37,11 +46,8 @@ fn isolation(ingress: &Value) -> Option<Problem> {
 
 impl Survey<'_> {
     pub(super) async fn network(&mut self) -> Result<()> {
-        let (slices, mut templates, mut found) = (
-            self.view.list(built_in("endpointslices")?).await?,
-            Templates::new(),
-            Vec::new(),
-        );
+        let slices = self.view.list(built_in("endpointslices")?).await?;
+        let mut templates = Templates::default();
         let serving = slices
             .iter()
             .filter(|slice| slice.digest.is_well)
@@ -53,7 +59,7 @@ impl Survey<'_> {
             })
             .await?
         {
-            found.extend(self.service(&service, &mut templates).await?);
+            self.add_network(self.service(&service, &mut templates).await?);
         }
         for service in self.suspects("services").await? {
             let subject = Subject::from_object(&service);
@@ -65,15 +71,15 @@ impl Survey<'_> {
                 (self.lifetime(&service) > PATIENCE_SECONDS).then(|| "no controller has given it one".into())
             });
             let next = "Use other ports, or give the cluster addresses: `keelson up --load-balancer-range CIDR`";
-            found.extend(
+            self.add_network(
                 why.map(|why| subject.warning("LoadBalancerPending", format!("has no external address: {why}"), next)),
             );
         }
         for ingress in self.suspects("ingresses").await? {
-            found.extend(self.ingress(&ingress).await?);
-            found.extend(isolation(&ingress));
+            self.add_network(self.ingress(&ingress).await?);
+            self.add_network(isolation(&ingress));
             for tls in items(&ingress["spec"]["tls"]) {
-                found.extend(
+                self.add_network(
                     self.certificate(&Subject::from_object(&ingress), text(&tls["secretName"]))
                         .await?,
                 );
@@ -86,17 +92,20 @@ impl Survey<'_> {
                     .selects_nothing(&subject.namespace, &selector, &mut templates)
                     .await?
             {
-                found.push(subject.info(
+                self.add_network([subject.info(
                     "PolicySelectsNothing",
                     "applies to no pod",
                     format!("Correct its podSelector: {}", subject.kubectl("edit")),
-                ));
+                )]);
             }
         }
-        for problem in found {
+        Ok(())
+    }
+
+    fn add_network(&mut self, problems: impl IntoIterator<Item = Problem>) {
+        for problem in problems {
             self.add(problem.at(Layer::Network));
         }
-        Ok(())
     }
 
     /// Whether no pod matches, and no workload would make one that does.
@@ -108,29 +117,39 @@ impl Survey<'_> {
         {
             return Ok(false);
         }
-        if !templates.contains_key(namespace) {
-            for plural in [
-                "deployments",
-                "statefulsets",
-                "daemonsets",
-                "replicationcontrollers",
-                "jobs",
-            ] {
-                let (decode, all) = (
-                    decoder(plural, "spec(template(metadata(labels)))")?,
-                    self.view.list_in(built_in(plural)?, namespace).await?,
-                );
-                templates.entry(namespace.into()).or_default().extend(
-                    all.iter()
-                        .map(|workload| decode(workload)["spec"]["template"]["metadata"]["labels"].clone()),
-                );
+        if templates.namespace != namespace {
+            templates.labels = self.template_labels(namespace).await?;
+            templates.namespace = namespace.into();
+        }
+        let is_selected = |labels: &Value| selector.matches(|key| labels[key].as_str());
+        Ok(templates
+            .labels
+            .as_ref()
+            .is_some_and(|all| !all.iter().any(is_selected)))
+    }
+
+    /// Returns the labels of each pod template in a namespace, or `None` if they are too large to keep.
+    async fn template_labels(&self, namespace: &str) -> Result<Option<Vec<Value>>> {
+        let mut all = Vec::new();
+        let mut bytes = 0;
+        for plural in [
+            "deployments",
+            "statefulsets",
+            "daemonsets",
+            "replicationcontrollers",
+            "jobs",
+        ] {
+            let decode = decoder(plural, "spec(template(metadata(labels)))")?;
+            for workload in self.view.list_in(built_in(plural)?, namespace).await? {
+                let labels = decode(&workload)["spec"]["template"]["metadata"]["labels"].clone();
+                bytes += Size::of(&labels).memory_bytes();
+                if bytes > TEMPLATES_BYTES_MAX {
+                    return Ok(None);
+                }
+                all.push(labels);
             }
         }
-        Ok(!templates
-            .get(namespace)
-            .into_iter()
-            .flatten()
-            .any(|labels| selector.matches(|key| labels[key].as_str())))
+        Ok(Some(all))
     }
 
     /// A Service without a ready endpoint. Pods that are not ready have problems of their own.

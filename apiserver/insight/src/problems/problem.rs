@@ -1,5 +1,6 @@
 //! One problem: a sentence about an object, and the next step.
 
+use crate::{excerpt, fingerprint};
 use keelson_machinery::meta;
 use keelson_machinery::tree::text;
 use serde::Serialize;
@@ -7,6 +8,8 @@ use serde_json::{Value, json};
 use std::fmt::{self, Display};
 
 const AFFECTED_MAX: usize = 10;
+/// The length of a message, of a next step and of a cause. Objects choose parts of each.
+const TEXT_CHARS_MAX: usize = 2000;
 
 /// The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -121,8 +124,8 @@ impl Subject {
             layer: Layer::Workload,
             reason,
             subject: self.clone(),
-            message: format!("{self} {predicate}."),
-            next_step: format!("{next_step}."),
+            message: excerpt(&format!("{self} {predicate}."), TEXT_CHARS_MAX),
+            next_step: excerpt(&format!("{next_step}."), TEXT_CHARS_MAX),
             pod_count: 0,
             affected: Vec::new(),
         }
@@ -155,6 +158,10 @@ impl Problem {
 
     /// All in the namespace with this reason and cause are one problem, whatever their subjects are.
     pub fn caused_by(self, cause: impl Display) -> Problem {
+        let mut cause = cause.to_string();
+        if cause.len() > TEXT_CHARS_MAX {
+            cause = fingerprint(&cause);
+        }
         Problem {
             identity: format!("{} {} {cause}", self.reason, self.subject.namespace),
             ..self
@@ -168,11 +175,16 @@ impl Problem {
         }
     }
 
+    /// Returns about the memory that it takes in a map by its identity.
+    pub fn size_bytes(&self) -> usize {
+        2 * size_of::<Problem>() + 2 * self.identity.len() + self.message.len() + self.next_step.len()
+    }
+
     pub fn item(&self) -> Value {
         let fields = json!({
             "severity": self.severity, "reason": self.reason, "object": self.subject, "message": self.message,
             "nextStep": self.next_step, "podCount": self.pod_count, "affected": self.affected,
         });
-        crate::request::item(&self.subject.namespace, &crate::fingerprint(&self.identity), fields)
+        crate::request::item(&self.subject.namespace, &fingerprint(&self.identity), fields)
     }
 }

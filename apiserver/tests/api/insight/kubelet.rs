@@ -13,6 +13,8 @@ use tokio_util::task::AbortOnDropHandle;
 struct Reports {
     records: String,
     usage: Value,
+    /// Whether responses for logs stay open without the record that ends the past lines.
+    never_catches_up: bool,
 }
 
 pub struct Kubelet {
@@ -57,6 +59,11 @@ impl Kubelet {
         self.reports.lock().records += &format!("{record}\n");
     }
 
+    /// Makes every later response for logs hang after its records.
+    pub fn never_catch_up(&self) {
+        self.reports.lock().never_catches_up = true;
+    }
+
     /// Adds a line of a pod. Its time is ahead, as that of a node with a fast clock is.
     pub fn add_line(&self, pod: &Value, message: &str) {
         let time = jiff::Timestamp::now() + std::time::Duration::from_secs(60);
@@ -85,12 +92,15 @@ impl Kubelet {
 }
 
 fn respond(reports: &Reports, uri: &str, open: Option<Arc<()>>) -> Response<keelson_client::Body> {
-    let text = if uri.starts_with("/podLogs") {
+    let text = if reports.never_catches_up {
+        reports.records.clone()
+    } else if uri.starts_with("/podLogs") {
         format!("{}{}\n", reports.records, json!({"caughtUp": true}))
     } else {
         reports.usage.to_string()
     };
-    let rest = futures::stream::pending().take(usize::from(uri.contains("follow=true")));
+    let stays_open = reports.never_catches_up || uri.contains("follow=true");
+    let rest = futures::stream::pending().take(usize::from(stays_open));
     let frames = futures::stream::iter([Bytes::from(text)])
         .chain(rest)
         .map(move |bytes| {

@@ -3,8 +3,10 @@
 mod costs;
 mod history;
 mod kubelet;
+mod large_objects;
 mod owners;
 mod problems;
+mod queue;
 mod rights;
 mod workers;
 
@@ -78,6 +80,17 @@ async fn create_namespace(admin: &User, name: &str) {
     admin.create(NAMESPACES, named("Namespace", name)).await;
     let accounts = format!("{NAMESPACES}/{name}/serviceaccounts");
     admin.create(&accounts, named("ServiceAccount", "default")).await;
+}
+
+/// Deletes a namespace that has only its default account and Events, as the namespace controller would.
+async fn delete_namespace(admin: &User, name: &str) {
+    let path = format!("{NAMESPACES}/{name}");
+    admin.delete(&format!("{path}/serviceaccounts/default")).await.ok();
+    admin.delete(&format!("{path}/events")).await.ok();
+    let mut terminating = admin.delete(&path).await.ok();
+    terminating["spec"]["finalizers"] = json!([]);
+    admin.put(&format!("{path}/finalize"), terminating).await.ok();
+    admin.until_code(&path, 404).await;
 }
 
 /// Returns a user who has this rule in a namespace, which must allow `get` on the pod `web-h-1`.

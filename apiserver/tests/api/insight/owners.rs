@@ -68,13 +68,13 @@ async fn the_next_owner_of_a_namespace_reads_nothing_of_the_last_one() {
     )
     .await;
 
-    let team = format!("{NAMESPACES}/team");
+    // The pod ends in the second of the new `creationTimestamp`, so only revisions can tell the two owners apart.
+    until("a second begins", async || {
+        jiff::Timestamp::now().subsec_millisecond() < 200
+    })
+    .await;
     remove_pod(&admin, "team", "web-h-1").await;
-    admin.delete(&format!("{team}/serviceaccounts/default")).await.ok();
-    let mut terminating = admin.delete(&team).await.ok();
-    terminating["spec"]["finalizers"] = json!([]);
-    admin.put(&format!("{team}/finalize"), terminating).await.ok();
-    admin.until_code(&team, 404).await;
+    delete_namespace(&admin, "team").await;
     create_namespace(&admin, "team").await;
     let second = user_with(&cluster, "team", "second", view_rule()).await;
     shows(&second, "namespaces/team/summaries", "/count", &[]).await;

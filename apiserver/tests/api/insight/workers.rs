@@ -74,3 +74,17 @@ async fn without_the_history_a_deleted_pod_is_shown_only_as_unconfirmed() {
     let viewer = user_with(&cluster, "default", "viewer", view_rule()).await;
     assert_eq!(rows(&viewer, LINES, "/message").await, [""; 0]);
 }
+
+#[tokio::test]
+async fn a_node_that_has_never_run_the_pods_does_not_hold_up_their_logs() {
+    let cluster = start().await;
+    let admin = cluster.admin();
+    let honest = Kubelet::start(&admin, "honest").await;
+    let liar = Kubelet::start(&admin, "liar").await;
+    let pod = run_pod(&admin, "default", "web-h-1", "honest").await;
+    honest.add_line(&pod, "own");
+    liar.add_line(&pod, "forged");
+    liar.never_catch_up();
+    // The request would time out before a node that may have lines is given up.
+    shows(&admin, LINES, "/message", &["own"]).await;
+}
