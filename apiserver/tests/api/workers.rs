@@ -241,6 +241,77 @@ async fn a_workers_pods_take_no_traffic_of_others() {
 }
 
 #[tokio::test]
+async fn a_worker_writes_no_event_of_or_about_others() {
+    const EVENTS: &str = "/api/v1/namespaces/default/events";
+    let (cluster, worker) = start().await;
+    let admin = cluster.admin();
+    let rbac = "/apis/rbac.authorization.k8s.io/v1";
+    let rule = json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["*"]});
+    admin
+        .merge(&format!("{rbac}/clusterroles/worker"), json!({"rules": [rule]}))
+        .await;
+    worker.until_code("/apis/events.k8s.io/v1/events", 200).await;
+    admin
+        .post(
+            "/api/v1/namespaces/default/serviceaccounts",
+            json!({"metadata": {"name": "default"}}),
+        )
+        .await;
+    let mut uids = Vec::new();
+    for (name, node) in [("own", "worker"), ("foreign", "master"), ("pending", "")] {
+        let spec = json!({"nodeName": node, "containers": [{"name": "c", "image": "i"}]});
+        let pod = json!({"metadata": {"name": name}, "spec": spec});
+        uids.push(admin.create("/api/v1/namespaces/default/pods", pod).await["metadata"]["uid"].clone());
+    }
+    let about =
+        |kind: &str, name: &str, uid: &Value| json!({"kind": kind, "namespace": "default", "name": name, "uid": uid});
+    let none = Value::Null;
+    let cases = [
+        (about("Pod", "own", &uids[0]), "worker", ""),
+        (about("Pod", "deleted", &json!("earlier")), "worker", ""),
+        (about("Pod", "foreign", &json!("earlier")), "worker", ""),
+        (about("Node", "worker", &none), "worker", ""),
+        (about("Service", "any", &none), "worker", ""),
+        (about("Pod", "foreign", &uids[1]), "worker", "not on it"),
+        (about("Pod", "foreign", &none), "worker", "not on it"),
+        (about("Pod", "pending", &uids[2]), "worker", "not on it"),
+        (about("Node", "master", &none), "worker", "about node"),
+        (about("Pod", "own", &uids[0]), "master", "in the name of"),
+    ];
+    for (subject, host, why) in cases {
+        let core = json!({"metadata": {"name": "e"}, "involvedObject": subject, "source": {"host": host}});
+        expect(
+            worker.post(&format!("{EVENTS}?dryRun=All"), core.clone()).await,
+            why,
+            &core,
+        );
+        let newer = json!({
+            "metadata": {"name": "e"}, "regarding": subject, "eventTime": "2026-01-01T00:00:00.000000Z", "type": "Normal",
+            "reason": "R", "action": "A", "reportingController": "kubelet", "reportingInstance": format!("kubelet-{host}"),
+        });
+        let path = "/apis/events.k8s.io/v1/namespaces/default/events?dryRun=All";
+        expect(worker.post(path, newer.clone()).await, why, &newer);
+    }
+
+    let changes_others = "has not written";
+    for (name, host, why) in [
+        ("a", "worker", ""),
+        ("b", "master", changes_others),
+        ("c", "", changes_others),
+    ] {
+        let subject = about("Pod", "own", &uids[0]);
+        let event = json!({"metadata": {"name": name}, "involvedObject": subject, "source": {"host": host}});
+        admin.create(EVENTS, event.clone()).await;
+        let patch = json!({"message": "changed", "source": {"host": "worker"}});
+        expect(
+            worker.patch(&format!("{EVENTS}/{name}"), "merge", patch).await,
+            why,
+            &event,
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_rights_of_the_administrators_can_be_withdrawn_for_good() {
     let (c, _) = start().await;
     let admin = c.user("jane", &[ADMINISTRATORS]);

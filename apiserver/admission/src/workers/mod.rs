@@ -6,6 +6,7 @@
 //! Invariant: only a value that a request changes is judged, so what an administrator wrote never locks a node out.
 
 mod addresses;
+mod events;
 mod node;
 pub(crate) mod node_index;
 mod pods;
@@ -93,7 +94,7 @@ impl Plugin for Restriction {
                 format!("node {node:?} was left out of the rotation of the CA: join it again when that has ended");
             return Err(r.forbidden(object, &why));
         }
-        let Some(node) = worker.filter(|_| r.resource.group.is_empty()) else {
+        let Some(node) = worker.filter(|_| matches!(&*r.resource.group, "" | "events.k8s.io")) else {
             return Ok(());
         };
         let write = Write {
@@ -103,6 +104,7 @@ impl Plugin for Restriction {
             old,
         };
         match (&*r.resource.plural, r.subresource, r.operation) {
+            ("events", _, Operation::Create | Operation::Update) => self.event(&write).await,
             ("persistentvolumes", ..) => self.volume(&write).await,
             ("nodes", _, Operation::Create | Operation::Update) => self.node(&write).await,
             ("pods", "", Operation::Create) => self.mirror_pod(&write).await,

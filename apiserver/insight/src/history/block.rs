@@ -1,7 +1,7 @@
 //! The stored form of a batch of entries. Versions of an object differ little, so compression leaves their differences.
 
 use super::entry::{Entry, Whole};
-use super::shares::Owner;
+use super::shares::{Owner, Share};
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -30,21 +30,52 @@ pub struct Block {
     weights: Bytes,
 }
 
-/// The size of each owner's entries in a block, before compression.
+/// The size of each share's entries in a block, before compression.
 #[derive(Message)]
 struct Weights {
+    /// The entries that no node has written.
     #[prost(btree_map = "fixed64, uint64", tag = 1)]
     by_owner: BTreeMap<Owner, u64>,
+    #[prost(message, repeated, tag = 2)]
+    of_nodes: Vec<NodeWeight>,
+}
+
+/// The size of the entries that one node has written for one owner.
+#[derive(Message)]
+struct NodeWeight {
+    #[prost(fixed64, tag = 1)]
+    owner: Owner,
+    #[prost(fixed64, tag = 2)]
+    node: Owner,
+    #[prost(uint64, tag = 3)]
+    bytes: u64,
 }
 
 impl Weights {
     fn from_entries<'a>(entries: impl Iterator<Item = &'a Entry>) -> Weights {
-        let mut by_owner = BTreeMap::new();
+        let mut by_share = BTreeMap::<Share, u64>::new();
         for entry in entries {
             let bytes = entry.encoded_len() as u64 + u64::from(entry.before_len) + u64::from(entry.after_len);
-            *by_owner.entry(entry.owner()).or_default() += bytes;
+            *by_share.entry(entry.share()).or_default() += bytes;
         }
-        Weights { by_owner }
+        let mut weights = Weights::default();
+        for (Share { owner, node }, bytes) in by_share {
+            if let Some(node) = node {
+                weights.of_nodes.push(NodeWeight { owner, node, bytes });
+            } else {
+                weights.by_owner.insert(owner, bytes);
+            }
+        }
+        weights
+    }
+
+    fn by_share(&self) -> impl Iterator<Item = (Share, u64)> {
+        let of_owners = self.by_owner.iter().map(|(owner, bytes)| (*owner, None, *bytes));
+        let of_nodes = self.of_nodes.iter();
+        let of_nodes = of_nodes.map(|weight| (weight.owner, Some(weight.node), weight.bytes));
+        of_owners
+            .chain(of_nodes)
+            .map(|(owner, node, bytes)| (Share { owner, node }, bytes))
     }
 }
 
@@ -141,19 +172,18 @@ impl Entry {
 }
 
 impl Block {
-    /// Divides the room that the block takes among the owners of its entries.
-    pub fn shares(&self, size_bytes: usize) -> io::Result<Vec<(Owner, usize)>> {
+    /// Divides the room that the block takes among the shares of its entries.
+    pub fn shares(&self, size_bytes: usize) -> io::Result<Vec<(Share, usize)>> {
         let weights = if self.weights.is_empty() {
             Weights::from_entries(self.entries()?.iter().map(|(entry, _)| entry))
         } else {
             Weights::decode(unpack(&self.weights)?)?
         };
-        let total: u128 = weights.by_owner.values().copied().map(u128::from).sum();
-        let share = |weight: u64| (u128::from(weight) * size_bytes as u128).div_ceil(total.max(1)) as usize;
+        let total: u128 = weights.by_share().map(|(_, weight)| u128::from(weight)).sum();
+        let part = |weight: u64| (u128::from(weight) * size_bytes as u128).div_ceil(total.max(1)) as usize;
         Ok(weights
-            .by_owner
-            .iter()
-            .map(|(owner, weight)| (*owner, share(*weight)))
+            .by_share()
+            .map(|(share, weight)| (share, part(weight)))
             .collect())
     }
 

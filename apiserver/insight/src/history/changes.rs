@@ -80,7 +80,7 @@ pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<L
     let revision = |name| request.parse::<u64>(name, "use a revision from the history");
     let mut list = match (revision("from")?, revision("to")?) {
         (None, None) => reader.page().await?,
-        (from, to) => List::from_iter([reader.compare(from, to).await?]),
+        (from, to) => List::from_iter([view.keep(reader.compare(from, to).await?)?]),
     };
     let owner = (!reader.namespace.is_empty()).then(|| shares::owner(reader.namespace, ""));
     let hidden = reader.owners_with_hidden_gaps(&list).await?;
@@ -135,34 +135,47 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Returns the namespaces that have gaps, and of which the user sees nothing. Their gaps would reveal their activity.
+    /// Returns the owners that have gaps, and of which the user sees nothing. Their gaps would reveal their activity.
     async fn owners_with_hidden_gaps(&self, list: &List) -> Result<HashSet<shares::Owner>> {
         let view = self.view;
-        let mut hidden = HashSet::new();
         if view.may_list("", "namespaces", "").await {
-            return Ok(hidden);
+            return Ok(HashSet::new());
         }
-        let losers = self.journal.owners_with_gaps().await?;
+        let mut losers = self.journal.owners_with_gaps().await?;
+        let mut hidden = HashSet::new();
         if losers.is_empty() {
             return Ok(hidden);
+        }
+        let shown_namespaces: HashSet<&str> = list.items.iter().map(meta::namespace).collect();
+        for namespace in &shown_namespaces {
+            losers.remove(&shares::owner(namespace, ""));
         }
         for namespace in view.unchecked().objects(built_in("namespaces")?, "", "").await? {
             work::step(10);
             let name = &namespace.meta.name;
             let owner = shares::owner(name, "");
-            if !losers.contains(&owner) || list.items.iter().any(|change| meta::namespace(change) == name) {
-                continue;
-            }
-            let mut is_visible = crate::summary::sees_namespace(view, name).await;
-            if let Some([group, resource, _]) = &self.kind {
-                is_visible |= view.may_list(group, resource, name).await;
-                is_visible |= view.may("get", group, resource, name, self.request.text("name")).await;
-            }
-            if !is_visible {
+            if losers.remove(&owner)
+                && !crate::summary::sees_namespace(view, name).await
+                && !self.may_read_kind(name).await
+            {
                 hidden.insert(owner);
             }
         }
+        // The remaining owners are deleted namespaces, and the writers of objects without a namespace.
+        if !shown_namespaces.contains("") && !self.may_read_kind("").await {
+            hidden.extend(losers);
+        }
         Ok(hidden)
+    }
+
+    /// Returns whether the request selects a kind, and the user may read what it selects in this namespace.
+    async fn may_read_kind(&self, namespace: &str) -> bool {
+        let Some([group, resource, _]) = &self.kind else {
+            return false;
+        };
+        let name = self.request.text("name");
+        self.view.may_list(group, resource, namespace).await
+            || self.view.may("get", group, resource, namespace, name).await
     }
 
     pub fn rings(&self) -> Vec<&'static Ring> {

@@ -1,7 +1,7 @@
 //! What the journal keeps of one write.
 
 use super::Done;
-use super::shares::{self, Owner};
+use super::shares::{self, Owner, Share};
 use bytes::Bytes;
 use keelson_kinds::stored::{self, digest};
 use keelson_machinery::codec;
@@ -60,18 +60,20 @@ pub struct Entry {
     pub pod_uid: String,
     #[prost(bool, tag = 19)]
     pub is_erased: bool,
-    /// Earlier releases did not store it: use [`Entry::owner`].
+    /// Earlier releases did not store it: use [`Entry::share`].
     #[prost(fixed64, tag = 20)]
     pub stored_owner: Owner,
 }
 
 impl Entry {
     /// Returns whose share of the journal it takes.
-    pub fn owner(&self) -> Owner {
-        match self.stored_owner {
+    pub fn share(&self) -> Share {
+        let owner = match self.stored_owner {
             0 => shares::owner(&self.namespace, &self.user),
             owner => owner,
-        }
+        };
+        let node = shares::is_node(&self.user).then(|| shares::owner("", &self.user));
+        Share { owner, node }
     }
 
     /// Returns whether it records the end of a pod that was on a node.

@@ -28,7 +28,7 @@ use jiff::Timestamp;
 use keelson_kinds::Kind;
 use keelson_storage::{Revision, Storage};
 use parking_lot::Mutex;
-use shares::Owner;
+use shares::{Owner, Share};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,10 +103,11 @@ impl Queue {
             .writes
             .iter()
             .map(|Done { write, .. }| {
-                [(
-                    shares::owner_name(write.object_namespace(), &write.tenant),
-                    write.size_bytes(),
-                )]
+                let share = Share {
+                    owner: shares::owner_name(write.object_namespace(), &write.tenant),
+                    node: shares::is_node(&write.user).then(|| shares::owner_name("", &write.user)),
+                };
+                [(share, write.size_bytes())]
             })
             .collect();
         let losers = shares::losers(&parts, QUEUE_BYTES_MAX / 4 * 3);

@@ -5,7 +5,7 @@
 use super::Journal;
 use super::block::{self, Block};
 use super::entry::{CONTROLLER, EDIT, EVENT, STATUS};
-use super::shares::{self, Owner};
+use super::shares::{self, Share};
 use bytes::Bytes;
 use jiff::Timestamp;
 use keelson_storage::{Error, KeyValue, Revision, Storage, keys};
@@ -152,14 +152,14 @@ impl Ring {
         let mut lost_until = BTreeMap::new();
         lost_until.extend(expired.first().map(|block| (None, block.newest)));
         for (block, losers) in &changes {
-            lost_until.extend(losers.iter().map(|owner| (Some(*owner), block.newest)));
+            lost_until.extend(losers.iter().map(|share| (Some(share.owner), block.newest)));
         }
         journal
             .update_coverage(|coverage| coverage.trimmed(self.name, &lost_until))
             .await?;
         for block in expired {
-            let owners = block.shares.iter().map(|(owner, _)| *owner).collect();
-            changes.push((block, owners));
+            let shares = block.shares.iter().map(|(share, _)| *share).collect();
+            changes.push((block, shares));
         }
         for some in changes.chunks(CHANGES_AT_ONCE) {
             futures::future::try_join_all(some.iter().map(|(block, losers)| block.remove(journal, losers))).await?;
@@ -174,11 +174,11 @@ struct StoredBlock {
     revision: Revision,
     /// The time of its newest entry.
     newest: Timestamp,
-    shares: Vec<(Owner, usize)>,
+    shares: Vec<(Share, usize)>,
 }
 
-impl AsRef<[(Owner, usize)]> for StoredBlock {
-    fn as_ref(&self) -> &[(Owner, usize)] {
+impl AsRef<[(Share, usize)]> for StoredBlock {
+    fn as_ref(&self) -> &[(Share, usize)] {
         &self.shares
     }
 }
@@ -194,18 +194,18 @@ impl StoredBlock {
             // The blocks that cannot be read are one more owner.
             shares: shares
                 .filter(|shares| !shares.is_empty())
-                .unwrap_or(vec![(0, size_bytes)]),
+                .unwrap_or(vec![(Share { owner: 0, node: None }, size_bytes)]),
         }
     }
 
-    /// Removes the entries of these owners. If another server has changed the block, the next trim sees to it.
-    async fn remove(&self, journal: &Journal, losers: &[Owner]) -> Result<(), Error> {
+    /// Removes the entries of these shares. If another server has changed the block, the next trim sees to it.
+    async fn remove(&self, journal: &Journal, losers: &[Share]) -> Result<(), Error> {
         let mut rest = None;
         if losers.len() < self.shares.len()
             && let (Some(kv), _) = journal.storage.get(&self.key).await?
         {
             let losers = losers.to_vec();
-            let rewrite = move || block::rewrite(kv.value, |(entry, _)| !losers.contains(&entry.owner()));
+            let rewrite = move || block::rewrite(kv.value, |(entry, _)| !losers.contains(&entry.share()));
             let rewritten = tokio::task::spawn_blocking(rewrite).await;
             // A block whose content cannot be read is deleted.
             rest = rewritten

@@ -258,6 +258,39 @@ async fn in_every_ring_only_the_namespace_that_holds_the_most_loses_entries() {
 }
 
 #[tokio::test]
+async fn a_worker_pushes_out_only_its_own_events_and_a_deleted_namespace_shows_no_gap() {
+    use rand::SeedableRng;
+    use rand::distr::{Alphanumeric, SampleString};
+    let cluster = start_with(tempfile::tempdir().unwrap(), |options| {
+        options.insight.history_bytes = 1 << 20
+    })
+    .await;
+    let admin = cluster.admin();
+    create_namespace(&admin, "team").await;
+    let write_event = async |user: &User, name: &str, message: &str| {
+        let event = json!({"metadata": {"name": name}, "involvedObject": {"namespace": "team"}, "message": message});
+        user.create(&format!("{NAMESPACES}/team/events"), event).await;
+    };
+    write_event(&admin, "first", "text").await;
+    write_event(&cluster.node("honest"), "second", "text").await;
+    let mut random = rand::rngs::StdRng::seed_from_u64(1);
+    for round in 0..40 {
+        let noise = Alphanumeric.sample_string(&mut random, 20_000);
+        write_event(&cluster.node("noisy"), &format!("noise{round}"), &noise).await;
+    }
+    let changes = "namespaces/team/changes?show=events";
+    let users = rows(&admin, changes, "/user").await;
+    assert!(users.len() < 20, "nothing was trimmed: {users:?}");
+    assert_eq!(users[users.len() - 2..], ["system:node:honest", "admin"]);
+
+    let viewer = user_with(&cluster, "default", "viewer", view_rule()).await;
+    viewer.until_code(&format!("{NAMESPACES}/default/pods"), 200).await;
+    delete_namespace(&admin, "team").await;
+    assert_ne!(list(&admin, "changes").await["gaps"], json!([]));
+    assert_eq!(list(&viewer, "changes").await["gaps"], json!([]));
+}
+
+#[tokio::test]
 async fn an_erasure_removes_the_content_of_one_object_and_needs_its_own_right() {
     let cluster = start().await;
     let admin = cluster.admin();

@@ -1,0 +1,65 @@
+//! A worker and Events. `kubectl describe`, the history and the problems show an Event as a fact about its object.
+
+use super::{Restriction, Write};
+use crate::core_object;
+use keelson_machinery::meta;
+use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
+use serde_json::Value;
+
+/// Returns the machines that an Event of either API group names as its source.
+fn source_hosts(event: &Value) -> impl Iterator<Item = &str> {
+    let fields = [
+        &event["source"]["host"],
+        &event["deprecatedSource"]["host"],
+        &event["reportingInstance"],
+    ];
+    fields.into_iter().map(text).filter(|host| !host.is_empty())
+}
+
+/// Returns the reference to the object that an Event of either API group is about.
+fn subject(event: &Value) -> &Value {
+    event.get("involvedObject").unwrap_or(&event["regarding"])
+}
+
+impl Restriction {
+    /// Refuses an Event that poses as another's, or that is about another node or one of its pods.
+    pub(super) async fn event(&self, write: &Write<'_>) -> Result<(), ApiError> {
+        // client-go's newer recorder writes `COMPONENT-HOSTNAME` as the instance.
+        let is_own_host = |host: &str| {
+            let component = text(
+                write
+                    .new
+                    .get("reportingComponent")
+                    .unwrap_or(&write.new["reportingController"]),
+            );
+            let without_component = host.strip_prefix(component).and_then(|rest| rest.strip_prefix('-'));
+            host == write.node || without_component == Some(write.node)
+        };
+        if !write.old.is_null() && !source_hosts(write.old).any(is_own_host) {
+            return write.refuse("change an Event that it has not written");
+        }
+        if let Some(host) = source_hosts(write.new).find(|host| !is_own_host(host)) {
+            return write.refuse(format!("write an Event in the name of {host:?}"));
+        }
+
+        let subject = subject(write.new);
+        let name = text(&subject["name"]);
+        match text(&subject["kind"]) {
+            "Node" if name != write.node => write.refuse(format!("write an Event about node {name:?}")),
+            "Pod" => {
+                let pod = core_object(&self.objects, "pods", write.request.namespace, name).await?;
+                let uid = text(&subject["uid"]);
+                // The kubelet's last Events come after the pod's deletion, and its name may belong to a new pod by then.
+                let pod = pod.filter(|pod| uid.is_empty() || uid == meta::uid(pod));
+                match pod {
+                    Some(pod) if pod["spec"]["nodeName"] != write.node => {
+                        write.refuse(format!("write an Event about pod {name:?}, which is not on it"))
+                    }
+                    _ => Ok(()),
+                }
+            }
+            _ => Ok(()),
+        }
+    }
+}
