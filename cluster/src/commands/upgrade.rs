@@ -16,8 +16,8 @@ pub struct UpgradeArgs {
     /// control-plane node
     #[arg(long)]
     all: bool,
-    /// With --all, leave this worker as it is. It can be repeated
-    #[arg(long, value_name = "NAME", requires = "all", value_parser = crate::state::config::parsers::parse_name)]
+    /// Leave this worker as it is, however old its version is. It can be repeated
+    #[arg(long, value_name = "NAME", value_parser = crate::state::config::parsers::parse_name)]
     skip_node: Vec<String>,
 }
 
@@ -26,6 +26,6 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
     if args.all {
         upgrade::all_machines(&layout, args.check, &args.skip_node)
     } else {
-        upgrade::this_machine(&layout, args.check)
+        upgrade::this_machine(&layout, args.check, &args.skip_node)
     }
 }

@@ -98,7 +98,11 @@ async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Resul
 
 /// `None` if the caller asked only for the checks.
 async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Result<Option<Exit>> {
-    let Request { program, check } = super::requests::read(caller).await?;
+    let Request {
+        program,
+        check,
+        skipped_nodes,
+    } = super::requests::read(caller).await?;
     let new = version_of(&program).await?;
     version::check_handover(version::own()?, new)?;
     // A Node stays Ready for most of a minute after its machine is lost.
@@ -108,7 +112,7 @@ async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Resul
     {
         return Err(order::not_ready(&away.name));
     }
-    order::check_nodes(client, &ctx.state, new).await?;
+    order::check_nodes(client, &ctx.state, new, &skipped_nodes).await?;
     if check {
         return Ok(None);
     }

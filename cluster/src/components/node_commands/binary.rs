@@ -5,6 +5,7 @@ use super::replace_process;
 use crate::components::Context;
 use crate::host::requests::Response;
 use crate::operations::node_credentials;
+use crate::operations::rollout::command::SignedCommand;
 use crate::operations::upgrade::build::{Build, running};
 use crate::operations::upgrade::order;
 use crate::state::data::{delete, store};
@@ -31,7 +32,7 @@ pub async fn is_running(ctx: &Context, build: &Build) -> Result<bool> {
 }
 
 /// Changes to `build`. It returns only in a process that runs that build, or after a failure.
-pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
+pub async fn apply(ctx: &Context, command: &SignedCommand, build: &Build) -> Result<()> {
     let own = crate::host::previous_binary::installed_path(&ctx.layout)
         .context(|| "find this program's path")?
         .display()
@@ -46,7 +47,7 @@ pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
         return Ok(());
     }
     let attempt = async {
-        let response = ctx.layout.run.join(format!("upgrade-{id}"));
+        let response = ctx.layout.run.join(format!("upgrade-{}", command.id));
         if let Ok(line) = std::fs::read(&response) {
             let failure = serde_json::from_slice(&line)
                 .ok()
@@ -62,10 +63,9 @@ pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
             &staged
         };
         let mut check = std::process::Command::new(program);
-        ctx.unblock(move |layout, _| {
-            keelson_process::output(check.args(["upgrade", "--check", "--name", &layout.name]))
-        })
-        .await?;
+        check.args(["upgrade", "--check", "--name", &ctx.layout.name]);
+        check.args(command.skipped_nodes.iter().map(|name| format!("--skip-node={name}")));
+        ctx.unblock(move |_, _| keelson_process::output(&mut check)).await?;
         if let Some(master) = &ctx.master {
             order::acquire(&master.admin, &ctx.state.node_name).await?;
         }

@@ -83,7 +83,7 @@ async fn run(ctx: &Context, pending: &NodeCommand) -> Result<()> {
             && signed.nonce.is_empty()
             && binary::is_running(ctx, build).await?
         {
-            return binary::apply(ctx, signed.id, build).await;
+            return binary::apply(ctx, &signed, build).await;
         }
         return Err(Failure::new(
             "the command is outdated, or the machine has restarted: send it again",
@@ -92,7 +92,7 @@ async fn run(ctx: &Context, pending: &NodeCommand) -> Result<()> {
     }
     let outcome = match &signed.action {
         Action::Keys => keys::apply(ctx, signed.ca_sha256.as_deref()).await,
-        Action::Upgrade(build) => binary::apply(ctx, signed.id, build).await,
+        Action::Upgrade(build) => binary::apply(ctx, &signed, build).await,
     };
     command::replace_nonce(&ctx.layout)?;
     outcome

@@ -43,6 +43,9 @@ pub struct SignedCommand {
     pub action: Action,
     /// The hash of the CAs that a worker is to trust, if the command replaces them.
     pub ca_sha256: Option<String>,
+    /// The workers that are left out, and whose versions therefore hold up no upgrade.
+    #[serde(default)]
+    pub skipped_nodes: Vec<String>,
 }
 
 impl Statement for SignedCommand {

@@ -225,6 +225,7 @@ impl Rollout {
             nonce: nonce.chars().filter(char::is_ascii_hexdigit).take(64).collect(),
             action: action.clone(),
             ca_sha256,
+            skipped_nodes: self.skipped_nodes.iter().cloned().collect(),
         };
         let command = NodeCommand::sign(&Pki::of(&self.layout), &command)?;
         self.annotate(&path, json!(command).to_string().into()).await?;

@@ -30,6 +30,9 @@ pub struct Request {
     pub program: PathBuf,
     /// Whether to stop after the checks.
     pub check: bool,
+    /// The workers whose versions do not hold up the upgrade.
+    #[serde(default)]
+    pub skipped_nodes: Vec<String>,
 }
 
 /// Returns the socket on which the running process accepts upgrades. Only root can enter its directory.
@@ -50,7 +53,7 @@ pub fn all_machines(layout: &Layout, check_only: bool, skipped_nodes: &[String])
     let build = Build::own(state.advertised().to_string())?;
     if check_only || !lock::holder(&rollout.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref()))
     {
-        this_machine(layout, check_only)?;
+        this_machine(layout, check_only, skipped_nodes)?;
     }
     let names = [&machines.masters[..], &machines.workers].concat();
     if check_only {
@@ -73,8 +76,8 @@ pub fn all_machines(layout: &Layout, check_only: bool, skipped_nodes: &[String])
 }
 
 /// Upgrades this machine, and returns when its node is Ready again. With `check_only`, nothing is changed.
-pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
-    if let Some(previous) = hand_over(layout, check_only)? {
+pub fn this_machine(layout: &Layout, check_only: bool, skipped_nodes: &[String]) -> Result<()> {
+    if let Some(previous) = hand_over(layout, check_only, skipped_nodes)? {
         println!(
             "It was started from {}: replace that file too, if a service starts it.",
             previous.display()
@@ -96,12 +99,12 @@ pub fn replace_unoptimized(layout: &Layout) -> Result<()> {
         return Ok(());
     }
     println!("replacing the unoptimized build; containers keep running");
-    hand_over(layout, false)?;
+    hand_over(layout, false, &[])?;
     systemd::Unit::follow_binary(layout)
 }
 
 /// Makes the running process change to this binary. Returns the path of the previous binary, if that is another path.
-fn hand_over(layout: &Layout, check_only: bool) -> Result<Option<PathBuf>> {
+fn hand_over(layout: &Layout, check_only: bool, skipped_nodes: &[String]) -> Result<Option<PathBuf>> {
     let name = &layout.name;
     let version = version::own()?;
     let _lock = lock::command(layout, "upgrade")?;
@@ -131,6 +134,7 @@ fn hand_over(layout: &Layout, check_only: bool) -> Result<Option<PathBuf>> {
     let request = Request {
         program,
         check: check_only,
+        skipped_nodes: skipped_nodes.to_vec(),
     };
     let began = Instant::now();
     let response =

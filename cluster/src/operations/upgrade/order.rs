@@ -43,10 +43,14 @@ pub async fn announce(client: &Client, state: &State, nonce: &str) -> Result<()>
 }
 
 /// Fails unless the other nodes allow this machine to change to `new`.
-pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result<()> {
+///
+/// The workers among `skipped_nodes` have no say, because a worker can claim any version.
+pub async fn check_nodes(client: &Client, state: &State, new: Version, skipped_nodes: &[String]) -> Result<()> {
     let mut pages = Pages::new(client, NODES);
     while let Some(nodes) = pages.next().await? {
-        nodes.iter().try_for_each(|node| check_node(node, state, new))?;
+        for node in &nodes {
+            check_node(node, state, new, skipped_nodes)?;
+        }
     }
     Ok(())
 }
@@ -68,13 +72,16 @@ pub fn is_ready(node: &Value) -> bool {
         .any(|c| c["type"] == "Ready" && c["status"] == "True")
 }
 
-fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
+fn check_node(node: &Value, state: &State, new: Version, skipped_nodes: &[String]) -> Result<()> {
     let name = meta::name(node);
     let annotations = &node["metadata"]["annotations"];
     let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
         return Ok(());
     };
     let role = role(node);
+    if role == Role::Worker && skipped_nodes.iter().any(|skipped| skipped == name) {
+        return Ok(());
+    }
     if state.is_master() && role == Role::Master && !is_ready(node) {
         return Err(not_ready(name));
     }
@@ -144,4 +151,23 @@ pub async fn release(admin: &Client, node: &str) -> Result<()> {
         .json::<Value>(Method::DELETE, LEASE, Some(options.to_string().into()))
         .await;
     deleted.map(drop).context(|| "release the Lease of upgrades")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_skipped_worker_may_claim_any_version() {
+        let node = |role: Role| {
+            let annotations = json!({VERSION: "0.0.0", ROLE: role});
+            let metadata = json!({"name": "old", "annotations": annotations, "labels": {MASTER_LABEL: ""}});
+            json!({"metadata": metadata, "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
+        };
+        let new = "0.9.0".parse().unwrap();
+        let allows = |role, skipped: &str| check_node(&node(role), &State::default(), new, &[skipped.into()]).is_ok();
+        assert!(allows(Role::Worker, "old"));
+        assert!(!allows(Role::Worker, "another"));
+        assert!(!allows(Role::Master, "old"));
+    }
 }
