@@ -55,6 +55,7 @@ impl FrontProxy {
             uid: first(headers, &self.uid_headers),
             groups: all(headers, &self.group_headers),
             extra,
+            impersonating_node: None,
         };
         if user.name.is_empty() {
             return None;

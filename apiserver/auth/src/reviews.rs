@@ -180,6 +180,7 @@ pub(super) fn user_of(spec: &Value, name: &str) -> UserInfo {
         uid: text(&spec["uid"]).to_owned(),
         groups: strings(&spec["groups"]),
         extra: extra.map(|(k, v)| (k.clone(), strings(v))).collect(),
+        impersonating_node: None,
     }
 }
 

@@ -25,6 +25,7 @@ pub fn user_of(certificate: &Certificate) -> Option<UserInfo> {
             .map(str::to_owned)
             .collect(),
         extra: [("authentication.kubernetes.io/credential-id".into(), vec![id])].into(),
+        impersonating_node: None,
     };
     Some(user).filter(|user| !user.name.is_empty())
 }

@@ -9,6 +9,9 @@ pub struct UserInfo {
     pub uid: String,
     pub groups: Vec<String>,
     pub extra: std::collections::BTreeMap<String, Vec<String>>,
+    /// The node that impersonates this user, by its own user name. The components of a worker act as users that all
+    /// workers share, so this tells which of them has sent the request. No authorizer or webhook sees it.
+    pub impersonating_node: Option<String>,
 }
 
 /// What is asked for (upstream: authorization/authorizer.Attributes).

@@ -40,6 +40,7 @@ mod tests {
             uid: "u-1".into(),
             groups: list(&["dev", "system:authenticated"]),
             extra: [("example.com/a b%".to_owned(), list(&["1", "2"]))].into(),
+            impersonating_node: None,
         };
         let mut headers = headers(&user).unwrap();
         assert_eq!(headers["x-remote-extra-example.com%2fa%20b%25"], "1");

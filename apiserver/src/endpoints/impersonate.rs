@@ -91,11 +91,13 @@ pub async fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &Header
     if !groups.iter().any(|g| known.contains(&g.as_str())) {
         groups.push(if name == "system:anonymous" { known[1] } else { known[0] }.into());
     }
+    let impersonating_node = keelson_auth::node::name_of(&user).map(|_| user.name.clone());
     let user = UserInfo {
         name,
         uid,
         groups,
         extra,
+        impersonating_node,
     };
     crate::audit::record_impersonation(&user);
     Ok(user)

@@ -30,7 +30,7 @@ pub struct Place {
 impl OpenWatches {
     /// Counts a new watch of `user`, or refuses it. A DaemonSet watches from every node, so the limit grows with them.
     pub async fn open(&self, registry: &Registry, user: &UserInfo) -> Result<Place, ApiError> {
-        let tenant = heavy::tenant(&user.name).to_owned();
+        let tenant = heavy::charged_tenant(user).to_owned();
         let count = *self.0.lock().entry(tenant.clone()).and_modify(|n| *n += 1).or_insert(1);
         let all = self.clone();
         let place = Place { all, tenant };

@@ -252,7 +252,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
             registry.watch_token(),
         ));
     }
-    options.tenant = heavy::tenant(&call.user.name).to_owned();
+    options.tenant = heavy::charged_tenant(&call.user).to_owned();
     let events = cacher.watch(options).await?;
     let backlog = crate::flow_control::pacing::Backlog(events.backlog());
     let framer = Framer {

@@ -11,7 +11,8 @@
 //! | 5 | [`pacing`] | long lists, and the initial events of a watch | for one turn before the start, and one after each 64 KiB | short responses; a response that is the only long one waits only before its start |
 //!
 //! Step 1 is [`FlowControl::admit_watch`]. It comes before impersonation, so that only a real node gets its privilege.
-//! Steps 2 and 3 are [`FlowControl::admit`], and steps 4 and 5 are [`Permit::run`]. They see the impersonated user.
+//! Steps 2 and 3 are [`FlowControl::admit`], and steps 4 and 5 are [`Permit::run`]. They see the impersonated user,
+//! but a node is charged for the users that it acts as.
 //!
 //! If priority and fairness is turned off, step 3 is a limit on the reads and a limit on the writes in flight, beyond which
 //! a request gets 429 at once. The group `system:masters` then takes the place of the level `exempt` in step 4.
@@ -149,7 +150,7 @@ impl FlowControl {
 
         let time_left = timeout.saturating_sub(report.waited);
         let limits = RequestLimits {
-            tenant: heavy::tenant(&user.name).to_owned(),
+            tenant: heavy::charged_tenant(user).to_owned(),
             is_exempt: match &report.schema {
                 Some(schema) => schema.is_exempt(),
                 None => user.groups.iter().any(|group| group == MASTERS),
@@ -186,7 +187,7 @@ impl FlowControl {
         };
         let schema = report.schema.insert(fairness.classify(user, info)?);
         let wait_max = timeout / QUEUE_TIME_DIVISOR;
-        let (seats, waited) = fairness.admit(schema, &user.name, info, seat_count, wait_max).await?;
+        let (seats, waited) = fairness.admit(schema, user, info, seat_count, wait_max).await?;
         report.waited = waited;
         if !waited.is_zero() {
             audit::annotate("apiserver.latency.k8s.io/apf-queue-wait", format!("{waited:?}"));

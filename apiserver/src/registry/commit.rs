@@ -50,7 +50,7 @@ impl Registry {
                     name: ask.name.clone(),
                     subresource: ask.subresource.clone(),
                     user: ask.user.name.clone(),
-                    tenant: heavy::tenant(&ask.user.name).into(),
+                    tenant: heavy::charged_tenant(&ask.user).into(),
                     is_of_component: ask.user.is_component(),
                     manager: ask.manager.clone(),
                     before: base.bytes,

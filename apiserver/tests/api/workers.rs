@@ -247,8 +247,12 @@ async fn a_worker_writes_no_event_of_or_about_others() {
     let admin = cluster.admin();
     let rbac = "/apis/rbac.authorization.k8s.io/v1";
     let rule = json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["*"]});
+    let impersonate = json!({"apiGroups": [""], "resources": ["users"], "verbs": ["impersonate"]});
     admin
-        .merge(&format!("{rbac}/clusterroles/worker"), json!({"rules": [rule]}))
+        .merge(
+            &format!("{rbac}/clusterroles/worker"),
+            json!({"rules": [rule, impersonate]}),
+        )
         .await;
     worker.until_code("/apis/events.k8s.io/v1/events", 200).await;
     admin
@@ -291,6 +295,29 @@ async fn a_worker_writes_no_event_of_or_about_others() {
         });
         let path = "/apis/events.k8s.io/v1/namespaces/default/events?dryRun=All";
         expect(worker.post(path, newer.clone()).await, why, &newer);
+    }
+
+    let unnamed = json!({"metadata": {"name": "unnamed"}, "involvedObject": about("Deployment", "any", &none)});
+    assert_eq!(worker.create(EVENTS, unnamed).await["source"]["host"], "worker");
+    let anonymous = json!({"source": null});
+    let response = worker
+        .patch(&format!("{EVENTS}/unnamed"), "merge", anonymous.clone())
+        .await;
+    expect(response, "remove its name", &anonymous);
+
+    let as_proxy = [
+        ("impersonate-user", "system:kube-proxy"),
+        ("content-type", "application/json"),
+    ];
+    for (subject, why) in [
+        (about("Service", "any", &none), ""),
+        (about("Pod", "foreign", &none), "not on it"),
+    ] {
+        let event = json!({"metadata": {"generateName": "e"}, "involvedObject": subject});
+        let response = worker
+            .send(http::Method::POST, EVENTS, &as_proxy, event.to_string().into())
+            .await;
+        expect(response, why, &event);
     }
 
     let changes_others = "has not written";

@@ -3,9 +3,10 @@
 use super::{Restriction, Write};
 use crate::core_object;
 use keelson_machinery::meta;
+use keelson_machinery::patch::merge_patch;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Returns the machines that an Event of either API group names as its source.
 fn source_hosts(event: &Value) -> impl Iterator<Item = &str> {
@@ -20,6 +21,18 @@ fn source_hosts(event: &Value) -> impl Iterator<Item = &str> {
 /// Returns the reference to the object that an Event of either API group is about.
 fn subject(event: &Value) -> &Value {
     event.get("involvedObject").unwrap_or(&event["regarding"])
+}
+
+/// Names a worker as the source of an Event that names none, so that it does not pass for one of the control plane.
+pub(super) fn name_source(event: &mut Value, node: &str) {
+    if source_hosts(event).next().is_none() {
+        let field = if event.get("involvedObject").is_some() {
+            "source"
+        } else {
+            "deprecatedSource"
+        };
+        merge_patch(event, &json!({field: {"host": node}}));
+    }
 }
 
 impl Restriction {
@@ -38,6 +51,9 @@ impl Restriction {
         };
         if !write.old.is_null() && !source_hosts(write.old).any(is_own_host) {
             return write.refuse("change an Event that it has not written");
+        }
+        if source_hosts(write.new).next().is_none() {
+            return write.refuse("remove its name from an Event");
         }
         if let Some(host) = source_hosts(write.new).find(|host| !is_own_host(host)) {
             return write.refuse(format!("write an Event in the name of {host:?}"));

@@ -15,7 +15,7 @@ mod volumes;
 
 use super::{Operation, Plugin, Request};
 use ipnet::IpNet;
-use keelson_auth::node::name_of;
+use keelson_auth::node::{USER_PREFIX, name_of};
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
@@ -65,6 +65,14 @@ impl Restriction {
     fn worker<'a>(&self, request: &Request<'a>) -> Option<&'a str> {
         name_of(request.user).filter(|node| *node != self.cluster.own_node)
     }
+
+    /// Returns the worker that writes an Event, under its own name or under that of one of its components.
+    fn event_writer<'a>(&self, request: &Request<'a>) -> Option<&'a str> {
+        let is_event = request.is("", "events", "") || request.is("events.k8s.io", "events", "");
+        let impersonator = request.user.impersonating_node.as_deref();
+        let node = name_of(request.user).or_else(|| impersonator?.strip_prefix(USER_PREFIX))?;
+        (is_event && request.operation != Operation::Delete && node != self.cluster.own_node).then_some(node)
+    }
 }
 
 #[async_trait::async_trait]
@@ -74,6 +82,9 @@ impl Plugin for Restriction {
     }
 
     async fn mutate(&self, r: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {
+        if let Some(node) = self.event_writer(r).filter(|_| r.operation == Operation::Create) {
+            events::name_source(object, node);
+        }
         match self.worker(r) {
             Some(node) if r.is("", "nodes", "") && r.operation == Operation::Create => {
                 removed::restore(&self.objects, node, object).await
@@ -94,7 +105,7 @@ impl Plugin for Restriction {
                 format!("node {node:?} was left out of the rotation of the CA: join it again when that has ended");
             return Err(r.forbidden(object, &why));
         }
-        let Some(node) = worker.filter(|_| matches!(&*r.resource.group, "" | "events.k8s.io")) else {
+        let Some(node) = worker.filter(|_| r.resource.group.is_empty()).or(self.event_writer(r)) else {
             return Ok(());
         };
         let write = Write {

@@ -82,6 +82,9 @@ pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<L
         (None, None) => reader.page().await?,
         (from, to) => List::from_iter([view.keep(reader.compare(from, to).await?)?]),
     };
+    if list.items.is_empty() {
+        reader.warn_if_kind_is_hidden().await;
+    }
     let owner = (!reader.namespace.is_empty()).then(|| shares::owner(reader.namespace, ""));
     let hidden = reader.owners_with_hidden_gaps(&list).await?;
     let is_wanted = |loser| owner.is_none_or(|owner| owner == loser) && !hidden.contains(&loser);
@@ -166,6 +169,22 @@ impl<'a> Reader<'a> {
             hidden.extend(losers);
         }
         Ok(hidden)
+    }
+
+    /// Warns if the user may not read the selected kind, so that an empty list does not read as "nothing has changed".
+    async fn warn_if_kind_is_hidden(&self) {
+        let Ok(kind) = self.view.kind(self.request.text("kind")) else {
+            return;
+        };
+        // A request for all namespaces shows those in which the user has the right.
+        let covers_one_scope = !kind.namespaced || !self.namespace.is_empty();
+        if covers_one_scope && !self.may_read_kind(self.namespace).await {
+            let scope = if kind.namespaced { " in this namespace" } else { "" };
+            let plural = &kind.plural;
+            self.view.warn(format!(
+                "you may not list {plural}{scope}, so their changes are not shown"
+            ));
+        }
     }
 
     /// Returns whether the request selects a kind, and the user may read what it selects in this namespace.

@@ -63,6 +63,10 @@ pub struct Entry {
     /// Earlier releases did not store it: use [`Entry::share`].
     #[prost(fixed64, tag = 20)]
     pub stored_owner: Owner,
+    /// The node that has written it, under its own name or another. It is 0 if no node has. Earlier releases did not
+    /// store it.
+    #[prost(fixed64, tag = 21)]
+    pub writing_node: Owner,
 }
 
 impl Entry {
@@ -72,7 +76,7 @@ impl Entry {
             0 => shares::owner(&self.namespace, &self.user),
             owner => owner,
         };
-        let node = shares::is_node(&self.user).then(|| shares::owner("", &self.user));
+        let node = (self.writing_node != 0).then_some(self.writing_node);
         Share { owner, node }
     }
 
@@ -133,7 +137,9 @@ pub fn from_write(Done { write, time, revision }: Done, known_revision: u64) -> 
         (is_status, STATUS),
         (write.is_of_component, CONTROLLER),
     ];
+    let writing_node = shares::is_node(&write.tenant).then(|| shares::owner("", &write.tenant));
     let entry = Entry {
+        writing_node: writing_node.unwrap_or_default(),
         stored_owner: shares::owner(write.object_namespace(), &write.tenant),
         pod_uid,
         revision: revision.unwrap_or(known_revision),

@@ -105,7 +105,7 @@ impl Queue {
             .map(|Done { write, .. }| {
                 let share = Share {
                     owner: shares::owner_name(write.object_namespace(), &write.tenant),
-                    node: shares::is_node(&write.user).then(|| shares::owner_name("", &write.user)),
+                    node: shares::is_node(&write.tenant).then(|| shares::owner_name("", &write.tenant)),
                 };
                 [(share, write.size_bytes())]
             })

@@ -44,9 +44,9 @@ pub fn owner(namespace: &str, tenant: &str) -> Owner {
         .fold(0, |owner, byte| owner << 8 | Owner::from(*byte))
 }
 
-/// Returns whether a user is a node.
-pub fn is_node(user: &str) -> bool {
-    user.starts_with("system:node:")
+/// Returns whether a tenant is a node.
+pub fn is_node(tenant: &str) -> bool {
+    tenant.starts_with("system:node:")
 }
 
 /// Returns the highest limit for each account under which all fit into the room, or the floor if that is higher.

@@ -125,6 +125,9 @@ pub async fn list(view: &View) -> Result<List> {
             problems.len()
         ));
     }
+    if !view.namespace.is_empty() && !view.may_list("", "pods", &view.namespace).await {
+        view.warn("you may not list pods in this namespace, so their problems are not shown".into());
+    }
     let shown = worst_of_each_namespace(&problems);
     shown.into_iter().map(|problem| view.keep(problem.item())).collect()
 }

@@ -4,7 +4,7 @@ use super::borrowing::Allowance;
 use super::config::Schema;
 use super::queues::{Arrival, Flow, Overflow, QueueSet};
 use crate::flow_control::heavy;
-use keelson_api_common::RequestInfo;
+use keelson_api_common::{RequestInfo, UserInfo};
 use parking_lot::Mutex;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -92,25 +92,28 @@ impl Level {
     pub fn arrive(
         &self,
         schema: &Arc<Schema>,
-        user: &str,
+        user: &UserInfo,
         info: &Arc<RequestInfo>,
         seats: usize,
         now: Instant,
     ) -> Arrival {
-        let hash = |name: &str| {
+        let hash = |name: &str, node: Option<&str>| {
             let mut hasher = DefaultHasher::new();
-            (&schema.name, name).hash(&mut hasher);
+            (&schema.name, name, node).hash(&mut hasher);
             hasher.finish()
         };
-        let distinguisher = schema.distinguisher(user, info);
+        let distinguisher = schema.distinguisher(&user.name, info);
+        let group = heavy::tenant(distinguisher);
+        let node = user.impersonating_node.as_deref();
         let flow = Flow {
-            id: hash(distinguisher),
-            tenant: hash(heavy::tenant(distinguisher)),
+            id: hash(distinguisher, node),
+            group: hash(group, None),
+            tenant: hash(group, node),
         };
         let detail = Detail {
             schema: schema.clone(),
             info: info.clone(),
-            user: user.to_owned(),
+            user: user.name.clone(),
             waker: None,
         };
         let mut state = self.state.lock();

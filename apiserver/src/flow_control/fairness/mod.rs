@@ -79,7 +79,7 @@ impl Fairness {
     pub async fn admit(
         &self,
         schema: &Arc<Schema>,
-        user: &str,
+        user: &UserInfo,
         info: &Arc<RequestInfo>,
         seats: usize,
         wait_max: Duration,

@@ -26,6 +26,7 @@ pub use writes::wait_to_store;
 use crate::audit;
 use clock::ProcessorClock;
 use futures::future::BoxFuture;
+use keelson_api_common::UserInfo;
 use keelson_api_common::limits::{LIGHT_POLL_MAX, TENANT_REQUESTS_MAX};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::work;
@@ -47,7 +48,7 @@ const HANDOVER_WAIT: Duration = Duration::from_micros(500);
 /// The tenant that a request is charged to, and the limits that apply to it.
 #[derive(Clone)]
 pub struct RequestLimits {
-    /// The name that [`tenant`] returns for the request's user.
+    /// The name that [`charged_tenant`] returns for the request's user.
     pub tenant: String,
     /// Whether the request is exempt: other tenants cannot keep it waiting, and it never gets 429.
     pub is_exempt: bool,
@@ -67,6 +68,11 @@ pub fn tenant(user: &str) -> &str {
         Some((namespace, _)) if user.starts_with("system:serviceaccount:") => namespace,
         _ => user,
     }
+}
+
+/// Returns the tenant that is charged for a request. A node is charged for all the users that it acts as.
+pub fn charged_tenant(user: &UserInfo) -> &str {
+    user.impersonating_node.as_deref().unwrap_or_else(|| tenant(&user.name))
 }
 
 /// Returns the error of a request that has run out of time.

@@ -88,10 +88,13 @@ impl<'a> StalledClient<'a> {
     }
 }
 
-/// Starts a cluster with the users `noisy` and `quiet`, and with large ConfigMaps. Returns its revision too.
+/// Starts a cluster with the users `noisy` and `quiet`, the nodes `first` and `second`, and large ConfigMaps. Returns its
+/// revision too.
 async fn start(object_count: usize) -> (Cluster, String) {
     let directory = tempfile::tempdir().unwrap();
-    let tokens = write(directory.path(), "tokens.csv", "noisy,noisy,1\nquiet,quiet,2\n");
+    let users =
+        "noisy,noisy,1\nquiet,quiet,2\nfirst,system:node:a,3,system:nodes\nsecond,system:node:b,4,system:nodes\n";
+    let tokens = write(directory.path(), "tokens.csv", users);
     let cluster = Cluster::start_with(directory, Store::Embedded, |options| {
         options.token_file = Some(tokens);
         // Unread lists hold seats too, and the 429 for those would hide a missing limit.
@@ -260,4 +263,32 @@ async fn a_watch_that_falls_far_behind_large_writes_expires() {
     // A consistent list waits until the cache has seen the writes.
     admin.get_as(CONFIG_MAPS, PROTOBUF).await;
     assert_eq!(watch.next().await["object"]["code"], 410);
+}
+
+#[tokio::test]
+async fn a_node_is_charged_for_the_users_that_it_acts_as() {
+    let (cluster, _) = start(1).await;
+    let rbac = "/apis/rbac.authorization.k8s.io/v1";
+    let rule = json!({"apiGroups": [""], "resources": ["users"], "verbs": ["impersonate"]});
+    let admin = cluster.admin();
+    admin
+        .create(&format!("{rbac}/clusterroles"), role("a", json!([rule])))
+        .await;
+    let binding = json!({"metadata": {"name": "a"}, "roleRef": {"kind": "ClusterRole", "name": "a"},
+        "subjects": [{"kind": "Group", "name": "system:nodes"}]});
+    admin.create(&format!("{rbac}/clusterrolebindings"), binding).await;
+    let headers = [("accept", PROTOBUF), ("impersonate-user", "quiet")];
+    let read_as = async |node| {
+        StalledClient::over_http1(&cluster, node)
+            .send(Method::GET, LARGE, &headers)
+            .await
+    };
+    until("nodes may impersonate", async || read_as("first").await == 200).await;
+
+    let mut client = StalledClient::over_http2(&cluster, "first").await;
+    let count_max = TENANT_UNSENT_BYTES_MAX / OBJECT_BYTES + 8;
+    client
+        .repeat_until_refused(Method::GET, LARGE, &headers, count_max)
+        .await;
+    assert_eq!(read_as("second").await, 200);
 }

@@ -288,6 +288,14 @@ async fn a_worker_pushes_out_only_its_own_events_and_a_deleted_namespace_shows_n
     delete_namespace(&admin, "team").await;
     assert_ne!(list(&admin, "changes").await["gaps"], json!([]));
     assert_eq!(list(&viewer, "changes").await["gaps"], json!([]));
+    for (query, is_hidden) in [
+        ("changes?kind=nodes", true),
+        ("namespaces/default/changes?kind=pods", false),
+        ("namespaces/kube-system/problems", true),
+    ] {
+        let warnings = list(&viewer, query).await["warnings"].to_string();
+        assert_eq!(warnings.contains("you may not list"), is_hidden, "{query}: {warnings}");
+    }
 }
 
 #[tokio::test]

@@ -136,6 +136,7 @@ impl Guard {
             uid,
             groups,
             extra,
+            ..
         } = certified.map_or_else(anonymous, authenticated);
         Some(User {
             name,

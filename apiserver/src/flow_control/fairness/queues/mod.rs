@@ -20,27 +20,30 @@ pub const GREEDY_STALLED_AFTER: Duration = Duration::from_millis(20);
 const GREEDY_SEATS_MIN: usize = 10;
 /// How many times the limit may be held by stalled requests before other tenants have to wait for them.
 const STALLED_FACTOR: usize = 3;
-/// The flows of one tenant use one part in so many of the queues, or one hand if that is more.
-const TENANT_QUEUES_DIVISOR: usize = 4;
+/// The flows of one group use one part in so many of the queues, or one hand if that is more.
+const GROUP_QUEUES_DIVISOR: usize = 4;
 
 /// The hashes by which the requests of a level are told apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flow {
     pub id: u64,
-    /// It equals `id` unless the tenant can have further flows.
+    /// The flows that share a part of the queues: the accounts of one namespace, or the nodes that act as one user. It
+    /// equals `id` if there can be no other.
+    pub group: u64,
+    /// The flows that are held back by each other's stalled requests.
     pub tenant: u64,
 }
 
 impl Flow {
     /// Returns the distinct queues that this flow may use.
     fn hand(self, queues: usize, hand: usize) -> Vec<usize> {
-        if self.tenant == self.id {
+        if self.group == self.id {
             return deal(self.id, queues, hand);
         }
         let mut dealt = Vec::new();
-        for rank in deal(self.id, (queues / TENANT_QUEUES_DIVISOR).max(hand.min(queues)), hand) {
+        for rank in deal(self.id, (queues / GROUP_QUEUES_DIVISOR).max(hand.min(queues)), hand) {
             let mut hasher = DefaultHasher::new();
-            (self.tenant, rank).hash(&mut hasher);
+            (self.group, rank).hash(&mut hasher);
             let mut card = (hasher.finish() % queues as u64) as usize;
             while dealt.contains(&card) {
                 card = (card + 1) % queues;

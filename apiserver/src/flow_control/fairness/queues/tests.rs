@@ -4,7 +4,11 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// Returns the only flow of a tenant.
 fn single(id: u64) -> Flow {
-    Flow { id, tenant: id }
+    Flow {
+        id,
+        group: id,
+        tenant: id,
+    }
 }
 
 fn queuing(limit: usize, length: usize) -> QueueSet<u64> {
@@ -104,7 +108,11 @@ fn the_flows_of_one_tenant_fill_only_a_part_of_the_queues_and_stall_together() {
         let mut hasher = DefaultHasher::new();
         (tenant, number).hash(&mut hasher);
         let id = hasher.finish();
-        Flow { id, tenant }
+        Flow {
+            id,
+            group: tenant,
+            tenant,
+        }
     };
     for number in 0..2000 {
         set.arrive(account(0, number), 1, now, 0);
@@ -128,7 +136,12 @@ fn the_flows_of_one_tenant_fill_only_a_part_of_the_queues_and_stall_together() {
 fn every_flow_has_a_whole_hand() {
     for (queues, hand) in [(1, 1), (2, 2), (8, 6), (16, 2), (128, 6)] {
         for id in 1..200 {
-            let mut dealt = Flow { id, tenant: 0 }.hand(queues, hand);
+            let mut dealt = Flow {
+                id,
+                group: 0,
+                tenant: 0,
+            }
+            .hand(queues, hand);
             dealt.sort_unstable();
             dealt.dedup();
             assert!(dealt.len() == hand && dealt[hand - 1] < queues, "{dealt:?} of {queues}");
