@@ -74,12 +74,15 @@ async fn explain(args: PodArgs) -> Result<()> {
                 .await =>
         {
             let told = &list["items"][0];
-            match session.is_json {
-                true => println!("{told:#}"),
-                false => super::insight::print::line(&format!(
-                    "Pod {key}: {}",
-                    told["message"].as_str().unwrap_or("it does not wait for a node.")
-                )),
+            if session.is_json {
+                println!("{told:#}");
+            } else if let Some(node) = node.as_str() {
+                println!("Pod {key} is bound to {node}.");
+            } else {
+                let message = told["message"]
+                    .as_str()
+                    .unwrap_or("the scheduler has not judged it yet.");
+                super::insight::print::line(&format!("Pod {key}: {message}"));
             }
             return Ok(());
         }

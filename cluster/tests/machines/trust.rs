@@ -124,10 +124,11 @@ fn forge_commands(master: &Machine, worker: &Machine, rogue: &Machine) {
 
     master.sh("kubectl annotate node rogue keelson.io/commit-");
     master.refuses("keelson certificate rotate-ca", "`--skip-node rogue` leaves it out");
-    master.refuses("keelson certificate rotate-ca --skip-node master", "cannot be left out");
-    for command in ["certificate rotate-ca", "upgrade --all"] {
+    for command in ["certificate rotate-ca", "upgrade --all", "upgrade --check"] {
         master.refuses(&format!("keelson {command} --skip-node rouge"), "no Node \"rouge\"");
+        master.refuses(&format!("keelson {command} --skip-node master"), "cannot be left out");
     }
+    master.sh("keelson upgrade --check --skip-node rogue; keelson kubeconfig create ada >/run/ada");
     master.sh("keelson certificate rotate-ca --keep-old --skip-node rogue");
     let request = "-f - --dry-run=server --validate=false --as system:node:rogue --as-group system:nodes";
     master.sh("openssl req -new -newkey ed25519 -nodes -keyout /dev/null -subj /O=system:nodes/CN=system:node:rogue >/run/csr");
@@ -147,6 +148,7 @@ fn forge_commands(master: &Machine, worker: &Machine, rogue: &Machine) {
     );
     assert_eq!(ca_of(worker), ca_of(master));
     assert_eq!(ca_of(rogue), old_ca);
+    master.refuses("keelson problems --kubeconfig /run/ada", "keelson kubeconfig create");
 
     // The history has the commands of the rotation, with their signatures.
     let changes = master.sh("keelson history node/worker --show all --diff -o json");

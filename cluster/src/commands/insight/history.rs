@@ -123,8 +123,16 @@ async fn erase(session: &Session, args: &HistoryArgs, selection: &[(&str, &str)]
     if session.is_json {
         keelson_print::println!("{:#}", json!({"changes": count, "erased": is_wanted}));
     } else if count == 0 {
+        let is_filtered = [&args.since, &args.user, &args.show]
+            .iter()
+            .any(|filter| !filter.is_empty());
+        let filter = if is_filtered {
+            " that matches --since, --user and --show"
+        } else {
+            ""
+        };
         print::line(&format!(
-            "nothing was erased: the history holds no content of {object} in {scope}"
+            "nothing was erased: the history holds no content of {object} in {scope}{filter}"
         ));
     } else if is_wanted {
         print::line(&format!(

@@ -107,7 +107,7 @@ impl PodLogsArgs {
         }
         is_whole
             .then_some(())
-            .ok_or_else(|| Failure::new("the server has ended the stream; --since goes on from a time"))
+            .ok_or_else(|| Failure::new("the server has ended the stream. A warning above may say why; to continue, pass the last line's time to --since"))
     }
 }
 

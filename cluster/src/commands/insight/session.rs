@@ -149,6 +149,11 @@ pub fn failure(resource: &str, error: &Error) -> Failure {
         text if text.contains("could not find the requested resource") => Failure::new(format!(
             "this cluster does not serve {resource}.{GROUP}: it is not Keelson, is older, or has it off (`keelson up --disable`)"
         )),
+        text if error.code() == 401 => Failure::new(format!(
+            "{}: the cluster does not accept your credentials. They may have expired, or its CA may have been replaced. \
+             Create new ones on a control-plane node with `sudo keelson kubeconfig create USER`",
+            print::plain(&text)
+        )),
         text => Failure::new(print::plain(&text)),
     }
 }

@@ -64,7 +64,9 @@ pub async fn apply(ctx: &Context, command: &SignedCommand, build: &Build) -> Res
         };
         let mut check = std::process::Command::new(program);
         check.args(["upgrade", "--check", "--name", &ctx.layout.name]);
-        check.args(command.skipped_nodes.iter().map(|name| format!("--skip-node={name}")));
+        if ctx.master.is_some() {
+            check.args(command.skipped_nodes.iter().map(|name| format!("--skip-node={name}")));
+        }
         ctx.unblock(move |_, _| keelson_process::output(&mut check)).await?;
         if let Some(master) = &ctx.master {
             order::acquire(&master.admin, &ctx.state.node_name).await?;

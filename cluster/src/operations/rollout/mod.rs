@@ -49,13 +49,19 @@ pub struct Machines {
     pub foreign: Vec<String>,
 }
 
+fn refuse_skip(name: &str) -> Failure {
+    Failure::new(format!("--skip-node {name}: a control-plane node cannot be left out"))
+}
+
 impl Rollout {
     /// Prepares a rollout in the cluster `name`. Fails unless this machine is a control-plane node.
     pub fn open(name: &str) -> Result<Rollout> {
         let layout = Layout::new(name)?;
         let state = crate::host::data_directory::existing(&layout)?;
         if !state.is_master() {
-            return Err(Failure::new("this machine is a worker: run this on a master"));
+            return Err(Failure::new(
+                "this machine is a worker: run this on a control-plane node",
+            ));
         }
         Ok(Rollout {
             layout,
@@ -79,13 +85,17 @@ impl Rollout {
                 "/api/v1/namespaces/{REMOVED_NAMESPACE}/configmaps/{}",
                 untyped::escape(&removed_node_record(name))
             );
+            let node = untyped::get(&client, &node_path).await?;
+            if *name == self.state.node_name || order::role(&node) == Role::Master {
+                return Err(refuse_skip(name));
+            }
             let is_known = self.skipped_nodes.contains(name)
-                || untyped::get(&client, &node_path).await?["metadata"]["name"] == **name
+                || node["metadata"]["name"] == **name
                 || !untyped::get(&client, &record_path).await?.is_null();
             if !is_known {
                 return Err(Failure::new(format!(
-                    "--skip-node: there is no Node {name:?}: see `kubectl get nodes`. If its Node was deleted, create an \
-                     empty Node of that name first"
+                    "--skip-node: there is no Node {name:?}: see `kubectl get nodes`. To leave out a machine whose Node \
+                     was deleted, first apply a Node that has only this name"
                 )));
             }
             self.skipped_nodes.insert(name.clone());
@@ -98,8 +108,6 @@ impl Rollout {
         let client = self.client()?;
         let mut all = Machines::default();
         let mut pages = Pages::new(&client, NODES);
-        let refuse_skip =
-            |name: &str| Failure::new(format!("--skip-node {name}: a control-plane node cannot be left out"));
         if self.skipped_nodes.contains(&self.state.node_name) {
             return Err(refuse_skip(&self.state.node_name));
         }

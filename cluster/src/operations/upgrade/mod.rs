@@ -77,6 +77,9 @@ pub fn all_machines(layout: &Layout, check_only: bool, skipped_nodes: &[String])
 
 /// Upgrades this machine, and returns when its node is Ready again. With `check_only`, nothing is changed.
 pub fn this_machine(layout: &Layout, check_only: bool, skipped_nodes: &[String]) -> Result<()> {
+    if !skipped_nodes.is_empty() {
+        block_on(Rollout::open(&layout.name)?.skip(skipped_nodes))?;
+    }
     if let Some(previous) = hand_over(layout, check_only, skipped_nodes)? {
         println!(
             "It was started from {}: replace that file too, if a service starts it.",
