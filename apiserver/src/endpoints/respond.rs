@@ -304,6 +304,7 @@ pub fn error(e: &ApiError, encoding: Encoding) -> Response<Body> {
 
 /// Returns an error response without its body. The HTTP library sends it whether or not the client reads.
 pub fn without_body(mut response: Response<Body>) -> Response<Body> {
+    const UNREAD_WARNING: &str = "too many unread responses: errors have no body until those are read or closed";
     let headers = response.headers_mut();
     for name in [
         http::header::CONTENT_TYPE,
@@ -315,8 +316,6 @@ pub fn without_body(mut response: Response<Body>) -> Response<Body> {
     warn(&mut response, &[UNREAD_WARNING.to_owned()]);
     response.map(|_| keelson_client::transport::empty())
 }
-
-const UNREAD_WARNING: &str = "too many unread responses: errors have no body until those are read or closed";
 
 /// Characters of all warnings together; beyond it each is cut (upstream: endpoints/filters/warning.go).
 const WARNINGS_CHARS_MAX: usize = 4 * 1024;

@@ -291,7 +291,7 @@ async fn a_worker_writes_no_event_of_or_about_others() {
         );
         let newer = json!({
             "metadata": {"name": "e"}, "regarding": subject, "eventTime": "2026-01-01T00:00:00.000000Z", "type": "Normal",
-            "reason": "R", "action": "A", "reportingController": "kubelet", "reportingInstance": format!("kubelet-{host}"),
+            "reason": "R", "action": "A", "reportingController": "kubelet", "reportingInstance": host,
         });
         let path = "/apis/events.k8s.io/v1/namespaces/default/events?dryRun=All";
         expect(worker.post(path, newer.clone()).await, why, &newer);

@@ -38,24 +38,13 @@ pub(super) fn name_source(event: &mut Value, node: &str) {
 impl Restriction {
     /// Refuses an Event that poses as another's, or that is about another node or one of its pods.
     pub(super) async fn event(&self, write: &Write<'_>) -> Result<(), ApiError> {
-        // client-go's newer recorder writes `COMPONENT-HOSTNAME` as the instance.
-        let is_own_host = |host: &str| {
-            let component = text(
-                write
-                    .new
-                    .get("reportingComponent")
-                    .unwrap_or(&write.new["reportingController"]),
-            );
-            let without_component = host.strip_prefix(component).and_then(|rest| rest.strip_prefix('-'));
-            host == write.node || without_component == Some(write.node)
-        };
-        if !write.old.is_null() && !source_hosts(write.old).any(is_own_host) {
+        if !write.old.is_null() && !source_hosts(write.old).any(|host| host == write.node) {
             return write.refuse("change an Event that it has not written");
         }
         if source_hosts(write.new).next().is_none() {
             return write.refuse("remove its name from an Event");
         }
-        if let Some(host) = source_hosts(write.new).find(|host| !is_own_host(host)) {
+        if let Some(host) = source_hosts(write.new).find(|host| *host != write.node) {
             return write.refuse(format!("write an Event in the name of {host:?}"));
         }
 

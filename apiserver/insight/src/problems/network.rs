@@ -13,7 +13,7 @@ use std::collections::HashSet;
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
 /// The memory that the labels of one namespace's pod templates may take.
-const TEMPLATES_BYTES_MAX: usize = 4 << 20;
+const TEMPLATES_BYTES_MAX: usize = 16 << 20;
 
 /// The pod templates of the last namespace that was needed. Objects are examined in the order of their namespaces.
 #[derive(Default)]
@@ -144,6 +144,9 @@ impl Survey<'_> {
                 let labels = decode(&workload)["spec"]["template"]["metadata"]["labels"].clone();
                 bytes += Size::of(&labels).memory_bytes();
                 if bytes > TEMPLATES_BYTES_MAX {
+                    let why = "the labels of its pod templates are too large";
+                    self.view
+                        .warn(format!("the selectors in namespace {namespace} are not checked: {why}"));
                     return Ok(None);
                 }
                 all.push(labels);
