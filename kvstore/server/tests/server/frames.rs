@@ -278,7 +278,7 @@ async fn a_watch_survives_the_requests_of_its_connection_that_are_cancelled_befo
         ..watcher("key", "")
     };
     let watch = http2_request(1, WATCH, &create(from_the_start), false);
-    let first_put = http2_request(3, PUT, &put("key", b"before".to_vec()), true);
+    let first_put = http2_request(3, PUT, &put("key", b"before"), true);
     socket.write_all(&[PREFACE, &watch, &first_put].concat()).await.unwrap();
     read_until(&mut socket, b"before").await;
 
@@ -288,7 +288,7 @@ async fn a_watch_survives_the_requests_of_its_connection_that_are_cancelled_befo
         backlog.extend(http2_request(stream, RANGE, &get("other"), true));
         backlog.extend(http2_frame(RST_STREAM, 0, stream, &CANCEL));
     }
-    backlog.extend(http2_request(205, PUT, &put("key", b"after".to_vec()), true));
+    backlog.extend(http2_request(205, PUT, &put("key", b"after"), true));
     socket.write_all(&backlog).await.unwrap();
     read_until(&mut socket, b"after").await;
 }
