@@ -12,6 +12,8 @@ use tempfile::TempDir;
 
 /// Bound of a start, of an election, of anything that a healthy cluster does on its own.
 pub const BOUND: Duration = Duration::from_secs(30);
+/// The time after which a client program is killed. It exceeds the Go client's own limit, whose error names the step.
+const PROGRAM_TIME_MAX: Duration = Duration::from_secs(300);
 /// How often a wait looks again.
 const LOOK: Duration = Duration::from_millis(20);
 
@@ -309,7 +311,7 @@ impl Cluster {
         let (done, waiting) = std::sync::mpsc::channel::<()>();
         // What hangs is killed, and shows as a failure of the call.
         let guard = std::thread::spawn(move || {
-            if waiting.recv_timeout(4 * BOUND) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
+            if waiting.recv_timeout(PROGRAM_TIME_MAX) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
                 let _ = kill(pid, Signal::SIGKILL);
             }
         });
