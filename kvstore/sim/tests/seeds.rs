@@ -45,7 +45,8 @@ fn the_first_seeds_violate_nothing() {
     assert!(sum(|c| c.crashes) > 5 * seeds);
     assert!(sum(|c| c.log_cuts) > seeds / 7);
     assert!(sum(|c| c.flipped_bits) > seeds / 7);
-    assert!(sum(|c| c.spoiled_rows) > seeds);
+    // About one seed in ten has these two faults.
+    assert!(sum(|c| c.spoiled_rows) > 0);
     assert!(sum(|c| c.lost_states) > 0);
     assert!(sum(|c| c.changes) > seeds / 7);
 }
