@@ -30,8 +30,8 @@ use tokio::sync::Notify;
 
 /// The memory that a waiting frame takes besides its payload.
 const FRAME_OVERHEAD_BYTES: usize = 512;
-/// The memory that the HTTP library keeps for a small response that waits, besides its frame: a task and a stream.
-const SMALL_RESPONSE_OVERHEAD_BYTES: usize = 4 << 10;
+/// The memory of a small response that waits, besides its payload: a task, a stream, and the spare room of its buffer.
+const SMALL_RESPONSE_OVERHEAD_BYTES: usize = 8 << 10;
 /// The bytes by which a stream may always be ahead of its client, so that short events still share a packet.
 const STREAM_READ_AHEAD_BYTES: usize = 16 << 10;
 /// The time between two log lines about the same tenant.
