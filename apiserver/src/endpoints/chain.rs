@@ -10,6 +10,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response};
 use keelson_api_common::{RequestInfo, UserInfo};
+use keelson_auth::rbac::MASTERS;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use keelson_stdx::duration;
@@ -73,7 +74,7 @@ impl Api {
             trail: trail.as_deref(),
             queue_report: QueueReport::default(),
             // Within this process, nothing buffers a response ahead of its reader.
-            recipient: peer.connection.as_ref().map(|_| self.flow_control.tenant_of_refused()),
+            recipient: peer.connection.as_ref().map(|_| self.flow_control.common_tenant()),
             has_panicked: false,
             began,
             span: Span::default(),
@@ -106,7 +107,7 @@ impl FilterChain<'_> {
     /// Indents a response if that is wanted, and charges it to its tenant. Every route's response passes here.
     fn prepare_body(&self, mut response: Response<Body>, is_pretty: bool) -> Response<Body> {
         if let Some(tenant) = &self.recipient {
-            if response.status().as_u16() >= 400 && tenant.has_no_room() {
+            if (response.status().as_u16() >= 400 || self.is_health_probe()) && tenant.has_no_room() {
                 return respond::without_body(response);
             }
             let first_frame = if self.info.is_long_running() {
@@ -120,6 +121,10 @@ impl FilterChain<'_> {
             response = pretty::indent(response, self.recipient.as_ref());
         }
         response
+    }
+
+    fn is_health_probe(&self) -> bool {
+        matches!(self.info.path.as_str(), "/healthz" | "/livez" | "/readyz")
     }
 
     /// Whether the response is one document of this server, not a stream or the bytes of another server.
@@ -195,9 +200,12 @@ impl FilterChain<'_> {
         let timeout = self.timeout()?;
         let report = &mut self.queue_report;
         let permit = flow_control.admit(info, &user, timeout, &self.span, report).await?;
-        self.recipient = self.recipient.take().and_then(|_| permit.limited_tenant());
-        if let Some(recipient) = &self.recipient {
-            recipient.admit_request()?;
+        // Anybody's health probe is exempt and must not be refused, so it stays charged to the common tenant.
+        if !self.is_health_probe() || user.groups.iter().any(|group| group == MASTERS) {
+            self.recipient = self.recipient.take().and_then(|_| permit.limited_tenant());
+            if let Some(recipient) = &self.recipient {
+                recipient.admit_request()?;
+            }
         }
         let handler = authorize_and_dispatch(
             self.api.clone(),

@@ -302,9 +302,9 @@ pub fn error(e: &ApiError, encoding: Encoding) -> Response<Body> {
     r
 }
 
-/// Returns an error response without its body. The HTTP library sends it whether or not the client reads.
+/// Returns a response without its body. The HTTP library sends it whether or not the client reads.
 pub fn without_body(mut response: Response<Body>) -> Response<Body> {
-    const UNREAD_WARNING: &str = "too many unread responses: errors have no body until those are read or closed";
+    const UNREAD_WARNING: &str = "too many unread responses: bodies are left out until those are read or closed";
     let headers = response.headers_mut();
     for name in [
         http::header::CONTENT_TYPE,

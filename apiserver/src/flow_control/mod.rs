@@ -195,8 +195,8 @@ impl FlowControl {
         Ok(seats)
     }
 
-    /// Returns the tenant that is charged for the responses to all requests that end before they are admitted.
-    pub fn tenant_of_refused(&self) -> Tenant {
+    /// Returns the tenant that is charged for health probes, and for all requests that end before they are admitted.
+    pub fn common_tenant(&self) -> Tenant {
         let limits = RequestLimits {
             // No authenticated user has an empty name.
             tenant: String::new(),

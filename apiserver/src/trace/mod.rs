@@ -22,8 +22,9 @@ pub fn request(request: &Request<Body>, info: &RequestInfo, user: &UserInfo, adm
         user.groups.iter().any(is_trusted) || (user.is_component() && keelson_trace::causes::has_trace(*caller))
     });
     let name = std::fmt::from_fn(|f| write!(f, "{} {}", request.method(), route(info)));
-    // What a component does in a namespace counts for that namespace. Any other user could name any namespace.
-    let tenant = if user.is_component() && !info.namespace.is_empty() {
+    // What the control plane does in a namespace counts for that namespace. A node or a user could name any namespace.
+    let is_control_plane = user.is_component() && keelson_auth::node::name_of(user).is_none();
+    let tenant = if is_control_plane && !info.namespace.is_empty() {
         &info.namespace
     } else {
         heavy::tenant(&user.name)

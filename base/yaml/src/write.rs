@@ -7,7 +7,7 @@ use std::fmt::{self, Write};
 
 /// The size up to which a document is always in block style.
 const BLOCK_BYTES_MIN: usize = 4 << 20;
-/// A larger document is in block style if that takes at most so many times the bytes of its JSON more.
+/// Block style may exceed [`BLOCK_BYTES_MIN`] by twice the size of the JSON of the document.
 const GROWTH_FACTOR_MAX: usize = 2;
 
 /// A text that refuses to grow beyond a limit.

@@ -215,7 +215,7 @@ async fn send_until_without_body<'a>(
                 .unwrap()
                 .send_request(request.body(full("")).unwrap())
         };
-        // One after another, they would take so long that the server closes the first connections as idle.
+        // Sent one by one, they would outlast the 90 seconds after which the server closes an idle connection.
         let responses = in_time(join_all((0..REQUESTS_PER_CONNECTION).map(send))).await;
         client.responses.extend(responses.into_iter().map(Result::unwrap));
         let without_body = client.responses.pop_if(|response| response.body().is_end_stream());
@@ -233,8 +233,13 @@ async fn small_responses_and_refusals_count_too() {
     let small = config_map("7000", json!({"a": "x".repeat(7000)}));
     cluster.admin().create(CONFIG_MAPS, small).await;
     let path = format!("{CONFIG_MAPS}/7000");
-    for (token, last_status) in [("noisy", 429), ("not a token", 401)] {
-        let (last_response, clients) = send_until_without_body(&cluster, token, &path).await;
+    let cases = [
+        ("noisy", &*path, 429),
+        ("not a token", &*path, 401),
+        ("noisy", "/livez", 200),
+    ];
+    for (token, flooded_path, last_status) in cases {
+        let (last_response, clients) = send_until_without_body(&cluster, token, flooded_path).await;
         assert_eq!(last_response.status(), last_status);
         let warning = last_response.headers()["warning"].to_str().unwrap();
         assert!(warning.contains("too many unread responses"), "{warning}");

@@ -20,7 +20,7 @@ pub const GREEDY_STALLED_AFTER: Duration = Duration::from_millis(20);
 const GREEDY_SEATS_MIN: usize = 10;
 /// How many times the limit may be held by stalled requests before other tenants have to wait for them.
 const STALLED_FACTOR: usize = 3;
-/// The flows of one group use one part in so many of the queues, or one hand if that is more.
+/// The flows of one group use a quarter of the queues, or one hand if that is more.
 const GROUP_QUEUES_DIVISOR: usize = 4;
 
 /// The hashes by which the requests of a level are told apart.
