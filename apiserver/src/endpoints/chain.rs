@@ -47,7 +47,8 @@ impl Api {
             if let Some(console) = &self.access.console
                 && super::console::covers(request.uri().path())
             {
-                return Box::pin(console.serve(request, address)).await;
+                let tenant = self.flow_control.common_tenant();
+                return Box::pin(console.serve(request, address, &tenant)).await;
             }
             let mut response = self.observed(&peer, address, request).await;
             if self.access.console.is_some() {

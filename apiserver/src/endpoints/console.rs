@@ -1,5 +1,7 @@
 //! `/console/`: the console's files, and signing in. They are public, and tell nothing about the cluster.
 
+use super::respond;
+use crate::flow_control::heavy;
 use crate::options::Console as Options;
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Limited};
@@ -36,7 +38,16 @@ impl Console {
         }
     }
 
-    pub async fn serve(&self, request: Request<Body>, address: IpAddr) -> Response<Body> {
+    /// Responds to a request, and charges the response to `tenant` until it has been sent.
+    pub async fn serve(&self, request: Request<Body>, address: IpAddr, tenant: &heavy::Tenant) -> Response<Body> {
+        if let Err(refusal) = tenant.admit_request() {
+            return respond::without_body(keelson_console::json(Err(refusal)));
+        }
+        let response = self.route(request, address).await;
+        response.map(|body| tenant.limit_unsent(body, heavy::FirstFrame::Encoded))
+    }
+
+    async fn route(&self, request: Request<Body>, address: IpAddr) -> Response<Body> {
         let client = Tenant::named(keelson_net::host_prefix(address));
         match (
             request.method(),
@@ -53,7 +64,7 @@ impl Console {
         let limited: Body = Limited::new(body, GRANT_BYTES_MAX).boxed();
         let bytes = tokio::time::timeout(GRANT_TIMEOUT, super::body::read(limited))
             .await
-            .map_err(|_| crate::flow_control::heavy::timed_out())??;
+            .map_err(|_| heavy::timed_out())??;
         let grant = serde_json::from_slice(&bytes).map_err(|error| ApiError::bad_request(error.to_string()))?;
         self.call_provider(client, Some(grant)).await
     }

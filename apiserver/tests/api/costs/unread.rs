@@ -8,6 +8,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use keelson_api_common::limits::{TENANT_UNSENT_BYTES_FOR_ANY_REQUEST_MAX, TENANT_UNSENT_BYTES_MAX};
+use keelson_apiserver::Console;
 use keelson_client::Body;
 use keelson_client::transport::full;
 use tokio::task::JoinSet;
@@ -97,6 +98,11 @@ async fn start(object_count: usize) -> (Cluster, String) {
     let tokens = write(directory.path(), "tokens.csv", users);
     let cluster = Cluster::start_with(directory, Store::Embedded, |options| {
         options.token_file = Some(tokens);
+        options.console = Some(Console {
+            oidc_issuer: None,
+            oidc_client_secret_file: None,
+            oidc_scopes: None,
+        });
         // Unread lists hold seats too, and the 429 for those would hide a missing limit.
         options.limits.priority_and_fairness = false;
     })
@@ -237,6 +243,7 @@ async fn small_responses_and_refusals_count_too() {
         ("noisy", &*path, 429),
         ("not a token", &*path, 401),
         ("noisy", "/livez", 200),
+        ("not a token", "/console/licenses.txt", 429),
     ];
     for (token, flooded_path, last_status) in cases {
         let (last_response, clients) = send_until_without_body(&cluster, token, flooded_path).await;
@@ -246,7 +253,7 @@ async fn small_responses_and_refusals_count_too() {
         assert_eq!(status_of(&cluster, "quiet", &path).await, 200);
         drop(clients);
         until("the tenant has room again", async || {
-            status_of(&cluster, "noisy", &path).await == 200
+            status_of(&cluster, "noisy", &path).await == 200 && status_of(&cluster, "", "/console/").await == 200
         })
         .await;
     }
