@@ -19,6 +19,9 @@ pub const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 /// certificate requests have it.
 pub const SOURCE_ADDRESS: &str = "keelson.io/source-address";
 
+/// The annotation in which a node reports the result of a command. Only that node may set it.
+pub const COMMAND_RESULT: &str = "keelson.io/order-outcome";
+
 /// The namespace of [`removed_node_record`].
 pub const REMOVED_NAMESPACE: &str = "kube-system";
 

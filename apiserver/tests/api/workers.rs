@@ -71,6 +71,25 @@ fn expect(answer: Answer, why: &str, case: &Value) {
 }
 
 #[tokio::test]
+async fn only_a_node_reports_the_result_of_its_command() {
+    let (cluster, worker) = start().await;
+    let admin = cluster.admin();
+    let result = |text: Value| json!({"metadata": {"annotations": {"keelson.io/order-outcome": text}}});
+    for path in [OWN.to_owned(), format!("{OWN}/status")] {
+        let steps = [
+            (&admin, result(json!("forged")), "only the node itself"),
+            (&worker, result(json!("failed")), ""),
+            (&admin, result(json!("forged")), "only the node itself"),
+            (&admin, json!({"metadata": {"labels": {"other": "change"}}}), ""),
+            (&admin, result(Value::Null), ""),
+        ];
+        for (user, patch, refusal) in steps {
+            expect(user.patch(&path, "merge", patch.clone()).await, refusal, &patch);
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_worker_claims_nothing_of_others_on_its_node() {
     let (c, worker) = start().await;
     let hostname = |name| json!({"metadata": {"labels": {"kubernetes.io/hostname": name}}});

@@ -17,7 +17,9 @@ use super::{Operation, Plugin, Request};
 use ipnet::IpNet;
 use keelson_auth::node::{USER_PREFIX, name_of};
 use keelson_kinds::objects::Objects;
+use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::well_known::COMMAND_RESULT;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -75,6 +77,17 @@ impl Restriction {
     }
 }
 
+/// Refuses a command's result from anybody but its node. A forged one would let a rotation of the CA end without that node.
+fn check_command_result(request: &Request<'_>, new: &Value, old: &Value) -> Result<(), ApiError> {
+    let result = meta::annotation(new, COMMAND_RESULT);
+    let is_reported = result.is_some() && result != meta::annotation(old, COMMAND_RESULT);
+    if is_reported && name_of(request.user) != Some(meta::name(new)) {
+        let reason = format!("only the node itself may set the annotation {COMMAND_RESULT}: leave it out");
+        return Err(request.forbidden(new, &reason));
+    }
+    Ok(())
+}
+
 #[async_trait::async_trait]
 impl Plugin for Restriction {
     fn name(&self) -> &'static str {
@@ -97,6 +110,9 @@ impl Plugin for Restriction {
         let (worker, old) = (self.worker(r), r.old.unwrap_or(&Value::Null));
         if r.is("", "nodes", "") && r.operation == Operation::Delete && !r.dry_run {
             return removed::record(&self.objects, old, worker.is_some()).await;
+        }
+        if r.is("", "nodes", r.subresource) {
+            check_command_result(r, object, old)?;
         }
         if let Some(node) = worker.filter(|node| self.cluster.without_renewal.contains(*node))
             && r.is("certificates.k8s.io", "certificatesigningrequests", "")

@@ -18,7 +18,7 @@ use std::path::PathBuf;
 pub const COMMAND_ANNOTATION: &str = "keelson.io/order";
 
 /// The annotation that holds the [`CommandResult`].
-pub const RESULT_ANNOTATION: &str = "keelson.io/order-outcome";
+pub const RESULT_ANNOTATION: &str = keelson_machinery::well_known::COMMAND_RESULT;
 
 /// The annotation in which a node publishes its [`nonce`].
 pub const NONCE_ANNOTATION: &str = "keelson.io/order-nonce";
