@@ -21,8 +21,21 @@ pod far '"nodeName": "edge"'
 far=http://$(kubectl get pod far -o 'jsonpath={.status.podIP}'):8080
 eventually prints 'hello from far' kubectl exec near -- timeout 5 wget -qO- "$far"
 prints 1440 kubectl exec far -- sh -ec 'head -c 300000 /dev/zero >/tmp/www/big; cat /sys/class/net/eth0/mtu'
+
+# A Node copies the key of edge, and has the higher address. No packet may go there, also not after a restart.
+nft 'add table ip test; add chain ip test out { type filter hook output priority filter; }
+  add rule ip test out ip daddr 203.0.113.9 udp dport 51820 counter drop'
+key=$(kubectl get node edge -o 'jsonpath={.metadata.annotations.keelson\.io/wireguard-key}')
+has_no_peer() { busybox ping -c 1 -W 1 10.244.9.9 2>&1 | grep 'key not available'; }
+has_no_peer
+echo "{apiVersion: v1, kind: Node, metadata: {name: impostor, annotations: {keelson.io/wireguard-key: '$key'}},
+  spec: {podCIDR: 10.244.9.0/24}, status: {addresses: [{type: InternalIP, address: 203.0.113.9}]}}" | kubectl create --validate=false -f -
+eventually fails has_no_peer
+timeout 15 busybox wget -qO- "$far"
 keelson restart
 timeout 15 busybox wget -q "$far/big"
+prints 'counter packets 0' nft list chain ip test out
+kubectl delete node impostor
 ip link delete keelson-wg
 eventually timeout 5 busybox wget -qO- "$far"
 
