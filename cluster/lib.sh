@@ -60,7 +60,7 @@ DEFAULT_PART_PEERS=(etcd etcdctl etcdutl kubectl kube-apiserver)
 need_peers() {
   local peer built name
   need_go
-  [ $# != 0 ] || set -- "${DEFAULT_PART_PEERS[@]}" kube-controller-manager kube-scheduler
+  [ $# != 0 ] || set -- "${DEFAULT_PART_PEERS[@]}" kube-apiserver-newest kube-controller-manager kube-scheduler
   for peer; do
     built=$(as_build_user "$KEELSON_ROOT/bench/peers/build" --quick "$peer") || die "$peer did not build"
     name=${peer^^}

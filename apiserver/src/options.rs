@@ -3,6 +3,7 @@
 use crate::{aggregation, streaming};
 use keelson_auth::front_proxy::FrontProxy;
 use keelson_auth::modes::Mode;
+use keelson_upstream::Features;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,6 +11,8 @@ use std::time::Duration;
 /// Certificates are PEM files made by whoever composes the cluster. Those of TLS are read again when they change.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The Kubernetes version that the server speaks, and its feature gates.
+    pub features: Features,
     pub listen: SocketAddr,
     /// Address and port that clients are told (Service `default/kubernetes` endpoints).
     pub advertise: SocketAddr,

@@ -534,6 +534,7 @@ const API_READERS: &[(Trust, &[&str])] = &[
             "operations/objects.rs",
             "operations/rollout/mod.rs",
             "operations/rotation.rs",
+            "operations/upgrade/kubernetes/",
             "operations/upgrade/order.rs",
         ],
     ),

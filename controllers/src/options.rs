@@ -4,6 +4,7 @@ use crate::{CONTROLLERS, Controller, NodeEviction, NodeRanges};
 use keelson_client::leader::LeaderElection;
 use keelson_metrics::Registry;
 use keelson_pki::PrivateKey;
+use keelson_upstream::Features;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,6 +12,8 @@ use std::time::Duration;
 /// Settings of the controller manager; the defaults are those of kube-controller-manager.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The Kubernetes version and the feature gates.
+    pub features: Features,
     /// Wait for this Lease before doing anything.
     pub leader_election: Option<LeaderElection>,
     /// Settings of the horizontal pod autoscaler.
@@ -90,6 +93,7 @@ const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 impl Default for Options {
     fn default() -> Self {
         Options {
+            features: Features::default(),
             leader_election: None,
             autoscaler: Default::default(),
             metrics: Registry::default(),

@@ -63,7 +63,7 @@ pub use cgroups::CgroupDriver;
 pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
 pub use images::preload_image;
-pub use node::{Registration, VERSION};
+pub use node::Registration;
 pub use options::{ImageGc, Insight, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
 pub use pod_worker::network_gate::NetworkGate;
 pub use pod_worker::stop_all::{StopAll, StopProgress, stop_all};

@@ -2,6 +2,7 @@
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Pod, Volume};
 use keelson_metrics::{Counter, Family, HealthChecks, Histogram, Owner, Registry};
+use keelson_upstream::KubernetesVersion;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -48,7 +49,14 @@ pub struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Self {
-        let r = Registry::default().with_build_info(crate::VERSION);
+        Metrics::new(KubernetesVersion::DEFAULT)
+    }
+}
+
+impl Metrics {
+    /// Registers the metrics of a kubelet of this version.
+    pub fn new(version: KubernetesVersion) -> Self {
+        let r = Registry::default().with_build_info(version.release());
         Metrics {
             evictions: r.counters("kubelet_evictions", "Evicted pods.", &["eviction_signal"]),
             preemptions: r.counters("kubelet_preemptions", "Preempted pods.", &["preemption_signal"]),

@@ -1,6 +1,7 @@
 //! How a node agent is started.
 use crate::pod::dns::Resolver;
 use crate::{CgroupDriver, CredentialProvider, Eviction, Registration, Serving, Shutdown};
+use keelson_upstream::Features;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -80,6 +81,8 @@ pub struct Insight {
 /// How one node agent runs. Paths are absolute; PEM files are made by whoever composes the cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The Kubernetes version and the feature gates.
+    pub features: Features,
     pub node_name: String,
     /// Its IP family comes first in the addresses of pods.
     pub node_ip: IpAddr,
@@ -172,6 +175,7 @@ impl Options {
     /// Options with upstream's defaults for everything that has one.
     pub fn new(node_name: impl Into<String>, node_ip: IpAddr, cri_endpoint: impl Into<String>) -> Self {
         Options {
+            features: Features::default(),
             node_name: node_name.into(),
             node_ip,
             secondary_node_ip: None,

@@ -56,7 +56,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     // All but what is reserved: the node is under pressure before the kernel has to kill.
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;
     cgroups.ensure_node(machine.allocatable(&options).cpu_milli, memory_bytes)?;
-    let metrics = Arc::new(Metrics::default());
+    let metrics = Arc::new(Metrics::new(options.features.version()));
     let client = client.measured(&metrics.registry, "kubernetes");
     if let Some(tracing) = &options.tracing {
         tracing

@@ -1,309 +1,242 @@
-//! Joins the sources and writes the table as Rust statics.
-use crate::facts::{Facts, normalize};
-use crate::openapi::Definition;
-use crate::pb::{Field, Message, Scalar, Shape};
+//! Writes the facts as one table of Rust statics, which has the fields of all supported versions.
+
+use crate::descriptions::Descriptions;
+use crate::facts::{Fact, Minors, SUPPORTED, StatusLine};
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 /// The reader keeps one bit or slot a field in fixed arrays.
 const FIELDS_MAX: usize = 64;
 
-struct Row {
-    json: String,
-    tag: u32,
-    text: String,
+/// The attributes of which the table has one value for all versions.
+const FIXED_ATTRIBUTES: [&str; 9] = [
+    "tag", "type", "shape", "list", "keys", "map", "merge", "patch", "default",
+];
+
+/// The facts of one type or field, the oldest first. There is at least one.
+type History<'a> = &'a [Fact<'a>];
+
+#[derive(Default)]
+struct TypeFacts<'a> {
+    history: History<'a>,
+    fields: Vec<History<'a>>,
 }
 
-pub fn table(
-    messages: &[Message],
-    definitions: &BTreeMap<String, Definition>,
-    facts: &Facts,
-) -> Result<String, String> {
-    let mut named: Vec<(String, &Message)> = messages.iter().map(|m| (type_name(m, definitions, facts), m)).collect();
-    named.sort_by(|a, b| a.0.cmp(&b.0));
-    let ids: BTreeMap<(&str, &str), usize> = named
-        .iter()
-        .enumerate()
-        .map(|(i, (_, m))| ((m.module, m.name.as_str()), i))
-        .collect();
-    let mut out = String::new();
-    let w = &mut out;
-    put(w, format_args!("pub const FIELDS_MAX: usize = {FIELDS_MAX};\n"));
-    put(w, format_args!("pub static TYPES: [Type; {}] = [\n", named.len()));
-    for (name, message) in &named {
-        let definition = definitions.get(&name.to_lowercase());
-        let doc = definition.map_or_else(|| prose(&message.doc), |d| d.doc.clone());
-        let atomic = message
-            .doc
-            .iter()
-            .any(|l| l == "+structType=atomic" || l == "+mapType=atomic");
-        let type_meta = has_type_meta(name, message, definition);
-        let rows = message
+struct Sources<'a> {
+    types: BTreeMap<&'a str, TypeFacts<'a>>,
+    descriptions: &'a Descriptions,
+    gate_overrides: &'a [StatusLine<'a>],
+}
+
+fn minors(history: History) -> Minors {
+    Minors {
+        first: history[0].minors.first,
+        last: history[history.len() - 1].minors.last.min(SUPPORTED.last),
+    }
+}
+
+fn tag(field: &Fact) -> u32 {
+    field.value("tag").and_then(|tag| tag.parse().ok()).unwrap_or_default()
+}
+
+fn json_name<'a>(field: &Fact<'a>) -> &'a str {
+    let name = field.name.split_once('/').filter(|_| !field.is("inline"));
+    name.map_or("", |(_, name)| name)
+}
+
+/// Returns the source text of the table.
+pub fn table(facts: &[Fact], descriptions: &Descriptions, gate_overrides: &[StatusLine]) -> Result<String, String> {
+    let mut types = BTreeMap::<&str, TypeFacts>::new();
+    for history in facts.chunk_by(|a, b| a.name == b.name) {
+        match history[0].name.split_once('/') {
+            Some((type_name, _)) => types.entry(type_name).or_default().fields.push(history),
+            None => types.entry(history[0].name).or_default().history = history,
+        }
+    }
+    let sources = Sources {
+        types,
+        descriptions,
+        gate_overrides,
+    };
+    let rows = sources.types.values().map(|facts| sources.type_row(facts));
+    let rows = rows.collect::<Result<Vec<_>, _>>()?;
+    Ok(format!(
+        "pub const FIELDS_MAX: usize = {FIELDS_MAX};\n\
+         pub static TYPES: [Type; {}] = [\n{}];\n\
+         pub const JSON_SCHEMA_PROPS: TypeId = {};\n\
+         pub const API_VERSION_DOC: &str = {:?};\n\
+         pub const KIND_DOC: &str = {:?};\n",
+        rows.len(),
+        rows.concat(),
+        sources.type_id("apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps")?,
+        descriptions.get("api.core.v1.Pod/apiVersion", SUPPORTED.first),
+        descriptions.get("api.core.v1.Pod/kind", SUPPORTED.first),
+    ))
+}
+
+impl Sources<'_> {
+    fn type_id(&self, name: &str) -> Result<String, String> {
+        let index = self.types.keys().position(|known| *known == name);
+        Ok(format!(
+            "TypeId({})",
+            index.ok_or_else(|| format!("unknown type {name}"))?
+        ))
+    }
+
+    fn type_row(&self, facts: &TypeFacts) -> Result<String, String> {
+        let head = facts.history[0];
+        let name = head.name;
+        let tags: Vec<u32> = facts
             .fields
             .iter()
-            .map(|f| row(name, f, definition, facts, &ids).map_err(|e| format!("{name}.{}: {e}", f.name)))
-            .collect::<Result<Vec<Row>, String>>()?;
-        if rows.len() > FIELDS_MAX {
-            return Err(format!("{name} has {} fields, more than {FIELDS_MAX}", rows.len()));
-        }
-        put(
-            w,
-            format_args!(
-                "Type {{ name: {name:?}, doc: {doc:?}, atomic: {atomic}, type_meta: {type_meta}, fields: &[\n"
-            ),
-        );
-        for row in &rows {
-            put(w, format_args!("{}\n", row.text));
-        }
-        let mut by_tag: Vec<usize> = (0..rows.len()).collect();
-        by_tag.sort_by_key(|&i| rows[i].tag);
-        let last_tag = rows.iter().map(|row| row.tag).max().unwrap_or(0);
-        let at_tag: Vec<_> = (0..=last_tag)
-            .map(|tag| rows.iter().position(|row| row.tag == tag))
+            .map(|history| tag(&history[history.len() - 1]))
             .collect();
-        let name_lengths: Vec<_> = rows.iter().map(|row| row.json.len()).collect();
-        put(w, format_args!("], by_tag: &{by_tag:?}, at_tag: &{at_tag:?}, "));
-        put(
-            w,
-            format_args!("name_lengths: &{name_lengths:?}, shown_absent: 0 }}.completed(),\n"),
-        );
-    }
-    put(w, format_args!("];\n"));
-    let props = named
-        .iter()
-        .position(|(n, _)| n.ends_with("apiextensions.v1.JSONSchemaProps"));
-    let props = props.ok_or("no JSONSchemaProps")?;
-    put(
-        w,
-        format_args!("pub const JSON_SCHEMA_PROPS: TypeId = TypeId({props});\n"),
-    );
-    let pod = definitions.get("io.k8s.api.core.v1.pod").ok_or("no Pod")?;
-    for (constant, property) in [("API_VERSION_DOC", "apiVersion"), ("KIND_DOC", "kind")] {
-        let doc = pod
-            .properties
+        let mut by_tag: Vec<usize> = (0..tags.len()).collect();
+        by_tag.sort_by_key(|index| tags[*index]);
+        if tags.len() > FIELDS_MAX || by_tag.windows(2).any(|pair| tags[pair[0]] == tags[pair[1]]) {
+            return Err(format!(
+                "{name} has more than {FIELDS_MAX} fields, or two with the same number"
+            ));
+        }
+        let last_tag = tags.iter().copied().max().unwrap_or(0);
+        let at_tag: Vec<_> = (0..=last_tag)
+            .map(|wanted| tags.iter().position(|tag| *tag == wanted))
+            .collect();
+        let name_lengths: Vec<_> = facts
+            .fields
             .iter()
-            .find(|(n, _)| n == property)
-            .map_or("", |p| p.1.as_str());
-        put(w, format_args!("pub const {constant}: &str = {doc:?};\n"));
+            .map(|history| json_name(&history[0]).len())
+            .collect();
+        let fields = facts.fields.iter().map(|history| self.field_row(&head, history));
+        Ok(format!(
+            "Type {{ name: \"io.k8s.{name}\", doc: {:?}, atomic: {}, type_meta: {}, minors: {:?}, fields: &[\n{}], \
+             by_tag: &{by_tag:?}, at_tag: &{at_tag:?}, name_lengths: &{name_lengths:?}, shown_absent: 0 }}.completed(),\n",
+            self.descriptions.get(name, head.minors.first),
+            head.value("map") == Some("atomic"),
+            head.is("typemeta"),
+            minors(facts.history),
+            fields.collect::<Result<String, _>>()?,
+        ))
     }
-    put(
-        w,
-        format_args!(
-            "#[cfg(test)]\npub const MARKS: [(&str, usize); 4] = {:?};\n",
-            marks(messages)
-        ),
-    );
-    Ok(out)
-}
 
-fn put(out: &mut String, text: std::fmt::Arguments) {
-    // Writing to a String cannot fail.
-    let _ = out.write_fmt(text);
-}
-
-/// Whether the Go type embeds `TypeMeta`, that is, whether its JSON has `apiVersion` and `kind` which
-/// protobuf leaves to the envelope.
-fn has_type_meta(name: &str, message: &Message, definition: Option<&Definition>) -> bool {
-    const UNDOCUMENTED: [&str; 7] = [
-        "AdmissionReview",
-        "ConversionReview",
-        "PartialObjectMetadata",
-        "APIGroupDiscovery",
-        "RangeAllocation",
-        "PodStatusResult",
-        "SerializedReference",
-    ];
-    let short = name.rsplit('.').next().unwrap_or_default();
-    match definition {
-        Some(d) => {
-            let has = |wanted: &str| d.properties.iter().any(|(n, _)| n == wanted);
-            has("kind")
-                && has("apiVersion")
-                && !message
-                    .fields
-                    .iter()
-                    .any(|f| f.name == "kind" || f.name == "api_version")
+    fn field_row(&self, owner: &Fact, history: History) -> Result<String, String> {
+        let field = &history[0];
+        let name = field.name;
+        let has_changed = |attribute: &&str| {
+            history
+                .iter()
+                .any(|later| later.value(attribute) != field.value(attribute))
+        };
+        // Upstream reshapes alpha fields freely, and no write keeps one of those.
+        let is_young = field.minors.first > SUPPORTED.first;
+        if let Some(attribute) = FIXED_ATTRIBUTES.into_iter().find(has_changed).filter(|_| !is_young) {
+            return Err(format!(
+                "{name} has changed its {attribute}, which the table cannot express"
+            ));
         }
-        None => {
-            UNDOCUMENTED.contains(&short)
-                || short.ends_with("Options")
-                || (short.ends_with("List") && message.fields.first().is_some_and(|f| f.name != "items"))
-        }
-    }
-}
-
-/// How many of each mark the sources carry, which a test pins.
-fn marks(messages: &[Message]) -> [(&'static str, usize); 4] {
-    ["+listType=", "+listMapKey=", "+patchMergeKey=", "+patchStrategy="].map(|mark| {
-        let fields = messages.iter().flat_map(|m| &m.fields);
-        (
-            mark,
-            fields.flat_map(|f| &f.doc).filter(|l| l.starts_with(mark)).count(),
-        )
-    })
-}
-
-fn type_name(message: &Message, definitions: &BTreeMap<String, Definition>, facts: &Facts) -> String {
-    let name = format!(
-        "io.k8s.{}.{}",
-        message.module.replace('/', ".").replace('_', "-"),
-        message.name
-    );
-    let lower = name.to_lowercase();
-    if let Some(exact) = facts.names.get(&lower) {
-        return exact.clone();
-    }
-    if let Some(d) = definitions.get(&lower) {
-        return d.name.clone();
-    }
-    let item = lower.strip_suffix("list").and_then(|l| definitions.get(l));
-    item.map_or(name, |d| format!("{}List", d.name))
-}
-
-fn row(
-    type_name: &str,
-    field: &Field,
-    definition: Option<&Definition>,
-    facts: &Facts,
-    ids: &BTreeMap<(&str, &str), usize>,
-) -> Result<Row, String> {
-    let wanted = normalize(&field.name);
-    let fact = facts.get(type_name, &field.name);
-    let property = definition.and_then(|d| d.properties.iter().find(|(n, _)| normalize(n) == wanted));
-    let is_message = matches!(field.scalar, Scalar::Message(..)) && field.shape == Shape::Single;
-    let json = match property {
-        Some((name, _)) => name.clone(),
-        None if fact.inlined || (definition.is_some() && fact.json.is_empty() && is_message) => String::new(),
-        None if !fact.json.is_empty() => fact.json.clone(),
-        None => camel(&field.name),
-    };
-    let kind = kind(field, ids)?;
-    let has_mark = |mark: &str| field.doc.iter().any(|l| l == mark);
-    let listed = definition.is_some_and(|d| d.required.contains(&json));
-    // k8s-openapi marks the metadata of every kind as required, which upstream does not.
-    let always = (listed && json != "metadata") || (json == "items" && type_name.ends_with("List"));
-    let omit_empty = (!always || fact.omit) && !fact.always;
-    // As upstream's openapi-gen decides it.
-    let required = !has_mark("+optional") && (has_mark("+required") || !omit_empty);
-    let doc = property
-        .map(|p| p.1.clone())
-        .filter(|d| !d.is_empty())
-        .unwrap_or_else(|| prose(&field.doc));
-    let one = |mark: &str| field.doc.iter().find_map(|l| l.strip_prefix(mark));
-    let list_type = match one("+listType=") {
-        Some("atomic") => "Some(ListType::Atomic)",
-        Some("set") => "Some(ListType::Set)",
-        Some("map") => "Some(ListType::Map)",
-        None => "None",
-        Some(other) => return Err(format!("unknown list type {other:?}")),
-    };
-    let keys: Vec<&str> = field
-        .doc
-        .iter()
-        .filter_map(|l| l.strip_prefix("+listMapKey="))
-        .collect();
-    let strategy: Vec<&str> = one("+patchStrategy=")
-        .map(|s| s.split(',').collect())
-        .unwrap_or_default();
-    let text = format!(
-        "Field {{ json: {json:?}, tag: {tag}, kind: Kind::{kind}, shape: Shape::{shape:?}, required: {required}, \
-         omit_empty: {omit_empty}, omit_zero: {omit_zero}, pointer: {pointer}, go_type: {go_type:?}, \
-         list_type: {list_type}, list_map_keys: &{keys:?}, map_atomic: {map_atomic}, map_granular: {map_granular}, patch_merge_key: {merge_key:?}, \
-         patch_strategy: &{strategy:?}, default: {default:?}, doc: {doc:?} }},",
-        tag = field.tag,
-        shape = field.shape,
-        omit_zero = fact.omit_zero,
-        pointer = fact.pointer,
-        go_type = fact.go_type.unwrap_or_default(),
-        map_atomic = one("+mapType=") == Some("atomic") || one("+structType=") == Some("atomic"),
-        map_granular = one("+mapType=") == Some("granular") || one("+structType=") == Some("granular"),
-        merge_key = one("+patchMergeKey="),
-        default = one("+default=").map(default),
-    );
-    Ok(Row {
-        json,
-        tag: field.tag,
-        text,
-    })
-}
-
-fn default(mark: &str) -> &str {
-    match mark {
-        "ref(AzureDataDiskCachingReadWrite)" => "\"ReadWrite\"",
-        "ref(AzureSharedBlobDisk)" => "\"Shared\"",
-        other => other,
-    }
-}
-
-fn kind(field: &Field, ids: &BTreeMap<(&str, &str), usize>) -> Result<String, String> {
-    let (module, name) = match &field.scalar {
-        Scalar::Message(module, name) => (module.as_str(), name.as_str()),
-        scalar => return Ok(format!("{scalar:?}")),
-    };
-    let special = match (module, name) {
-        ("apimachinery/pkg/apis/meta/v1", "Time" | "MicroTime" | "Duration" | "FieldsV1") => name,
-        ("apimachinery/pkg/apis/meta/v1", "Verbs") => "Strings",
-        ("apimachinery/pkg/api/resource", "Quantity") => name,
-        ("apimachinery/pkg/util/intstr", "IntOrString") => name,
-        ("apimachinery/pkg/runtime", "RawExtension") => name,
-        (_, "ExtraValue") => "Strings",
-        ("apiextensions_apiserver/pkg/apis/apiextensions/v1", "Json") => "AnyJson",
-        ("apiextensions_apiserver/pkg/apis/apiextensions/v1", "JsonSchemaPropsOrArray") => "SchemaOrArray",
-        ("apiextensions_apiserver/pkg/apis/apiextensions/v1", "JsonSchemaPropsOrBool") => "SchemaOrBool",
-        ("apiextensions_apiserver/pkg/apis/apiextensions/v1", "JsonSchemaPropsOrStringArray") => "SchemaOrStrings",
-        _ => {
-            let id = ids
-                .get(&(module, name))
-                .ok_or_else(|| format!("unknown message {module} {name}"))?;
-            return Ok(format!("Message(TypeId({id}))"));
-        }
-    };
-    Ok(special.to_owned())
-}
-
-fn camel(snake: &str) -> String {
-    let mut out = String::new();
-    let mut upper = false;
-    for c in snake.chars() {
-        if c == '_' {
-            upper = true;
-        } else if upper {
-            out.extend(c.to_uppercase());
-            upper = false;
-        } else {
-            out.push(c);
-        }
-    }
-    out
-}
-
-/// A doc comment as upstream's OpenAPI shows it: marks and notes to maintainers dropped, lines joined.
-fn prose(lines: &[String]) -> String {
-    let mut out = String::new();
-    for line in lines {
-        let line = line.trim();
-        if line.starts_with('+') || line.starts_with("TODO") {
-            continue;
-        }
-        if line == "---" {
-            break;
-        }
-        if line.is_empty() {
-            if !out.is_empty() && !out.ends_with("\n\n") {
-                out.push_str("\n\n");
+        let is_added = field.minors.first > owner.minors.first;
+        let gates = match self.gate_overrides.iter().find(|line| line.name == name) {
+            Some(line) => line.status.split(',').filter(|gate| *gate != "-").collect(),
+            None if is_added && owner.minors.first == SUPPORTED.first && field.value("gate").is_none() => {
+                return Err(format!(
+                    "{name} is new, and needs its gate in upstream/status/fields.txt"
+                ));
             }
-            continue;
-        }
-        if !out.is_empty() && !out.ends_with('\n') {
-            out.push(' ');
-        }
-        // prost marks links for rustdoc.
-        for (i, part) in line.split("<http").enumerate() {
-            match part.split_once('>').filter(|_| i > 0) {
-                Some((link, rest)) => out.extend(["http", link, rest]),
-                None => out.push_str(part),
+            None => field.list("gate"),
+        };
+        let field = if is_young { &history[history.len() - 1] } else { field };
+        let shape = match field.value("shape") {
+            Some("list") => "List",
+            Some(_) => "Map",
+            None => "Single",
+        };
+        let list_type = match field.value("list") {
+            Some("atomic") => "Some(ListType::Atomic)",
+            Some("set") => "Some(ListType::Set)",
+            Some("map") => "Some(ListType::Map)",
+            Some(other) => return Err(format!("{name} has the unknown list type {other:?}")),
+            None => "None",
+        };
+        Ok(format!(
+            "Field {{ json: {json:?}, tag: {tag}, kind: Kind::{kind}, shape: Shape::{shape}, required: {required}, \
+             omit_empty: {omit_empty}, omit_zero: {omit_zero}, pointer: {pointer}, go_type: {go_type:?}, \
+             list_type: {list_type}, list_map_keys: &{keys:?}, map_atomic: {map_atomic}, map_granular: {map_granular}, \
+             patch_merge_key: {merge_key:?}, patch_strategy: &{strategy:?}, default: {default:?}, doc: {doc:?}, \
+             minors: {minors:?}, gates: &[{gates}], revisions: &[{revisions}] }},\n",
+            json = json_name(field),
+            tag = tag(field),
+            kind = self.kind(field.value("type").unwrap_or_default())?,
+            required = history[0].is("required"),
+            omit_empty = field.is("omitempty"),
+            omit_zero = field.is("omitzero"),
+            // Its zero value must appear neither in the responses nor in the stored objects of an earlier version.
+            pointer = field.is("pointer") || (is_added && shape == "Single"),
+            go_type = field.value("go").unwrap_or_default(),
+            keys = field.list("keys"),
+            map_atomic = field.value("map") == Some("atomic"),
+            map_granular = field.value("map") == Some("granular"),
+            merge_key = field.value("merge"),
+            strategy = field.list("patch"),
+            default = field.value("default"),
+            doc = self.descriptions.get(name, history[0].minors.first),
+            minors = minors(history),
+            gates = gates
+                .iter()
+                .map(|gate| format!("Gate::{gate}"))
+                .collect::<Vec<_>>()
+                .join(", "),
+            revisions = self.revisions(history).join(", "),
+        ))
+    }
+
+    /// Returns an entry for each version in which OpenAPI says more or something else than the field's own row.
+    fn revisions(&self, history: History) -> Vec<String> {
+        let first = &history[0];
+        let mut current = (
+            first.is("required"),
+            self.descriptions.get(first.name, first.minors.first),
+            Vec::new(),
+        );
+        let mut revisions = Vec::new();
+        for minor in SUPPORTED.first..=SUPPORTED.last {
+            let Some(fact) = history.iter().find(|fact| fact.minors.contains(minor)) else {
+                continue;
+            };
+            let values: Vec<String> = fact
+                .list("enum")
+                .iter()
+                .map(|value| value.replace("%20", " "))
+                .collect();
+            let next = (fact.is("required"), self.descriptions.get(fact.name, minor), values);
+            if next != current {
+                let (required, doc, values) = &next;
+                revisions.push(format!(
+                    "({minor}, Documentation {{ required: {required}, description: {doc:?}, enum_values: &{values:?} }})"
+                ));
+                current = next;
             }
         }
+        revisions
     }
-    out.trim_end().to_owned()
+
+    fn kind(&self, value_type: &str) -> Result<String, String> {
+        let (package, name) = value_type.rsplit_once('.').unwrap_or(("", value_type));
+        let module = package.split('.').next().unwrap_or_default();
+        let kind = match (module, name) {
+            ("", "string") => "String",
+            ("", "bytes") => "Bytes",
+            ("", "bool") => "Bool",
+            ("", "int32") => "Int32",
+            ("", "int64") => "Int64",
+            ("", "double") => "Double",
+            ("apimachinery", "Time" | "MicroTime" | "Duration" | "FieldsV1") => name,
+            ("apimachinery", "Quantity" | "IntOrString" | "RawExtension") => name,
+            (_, "Verbs" | "ExtraValue" | "AttestationValue") => "Strings",
+            (_, "JSON") => "AnyJson",
+            (_, "JSONSchemaPropsOrArray") => "SchemaOrArray",
+            (_, "JSONSchemaPropsOrBool") => "SchemaOrBool",
+            (_, "JSONSchemaPropsOrStringArray") => "SchemaOrStrings",
+            _ => return Ok(format!("Message({})", self.type_id(value_type)?)),
+        };
+        Ok(kind.to_owned())
+    }
 }

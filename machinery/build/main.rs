@@ -1,21 +1,17 @@
 //! Generates the field table of the Kubernetes API (`$OUT_DIR/table.rs`, included by `src/schema.rs`).
 //!
-//! Three sources are joined:
-//! - the source of `k8s-pb` (generated from upstream's .proto files): messages, tags, types, and the
-//!   list, patch and default marks that its doc comments keep;
-//! - the source of `k8s-openapi` (generated from upstream's OpenAPI): exact JSON names, required marks
-//!   and descriptions;
-//! - `facts.txt` here: what neither tells, namely which fields are Go pointers, which are written
-//!   although empty, and the few Go type names that error messages show.
-//!
-//! Neither crate is compiled for this; their text is read.
+//! The types and fields of all supported versions come from `upstream/facts/fields.txt`. Their descriptions come from the
+//! text of `k8s-openapi` and `k8s-pb`, which are not compiled for this.
 // Cargo reads what a build script prints.
 #![allow(clippy::print_stdout)]
+mod descriptions;
 mod emit;
+#[path = "../../upstream/src/facts.rs"]
+#[expect(dead_code, reason = "the reasons of statuses are for people")]
 mod facts;
 mod openapi;
-mod pb;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use keelson_crate_source::{Wanted, find};
@@ -49,10 +45,14 @@ fn run() -> Result<(), String> {
     for root in [k8s_pb, k8s_openapi] {
         println!("cargo:rerun-if-changed={}", root.join("Cargo.toml").display());
     }
-    let messages = pb::read(&k8s_pb.join("src"))?;
-    let definitions = openapi::read(&k8s_openapi.join("src/v1_35"))?;
-    let facts = facts::parse(include_str!("facts.txt"))?;
-    let table = emit::table(&messages, &definitions, &facts)?;
+    let facts = facts::parse(include_str!("../../upstream/facts/fields.txt"))?;
+    let packages: BTreeSet<&str> = facts
+        .iter()
+        .filter_map(|fact| Some(fact.name.rsplit_once('.')?.0))
+        .collect();
+    let descriptions = descriptions::Descriptions::read(k8s_openapi, k8s_pb, packages.into_iter())?;
+    let gates = facts::parse_status(include_str!("../../upstream/status/fields.txt"));
+    let table = emit::table(&facts, &descriptions, &gates)?;
     let path = out_dir.join("table.rs");
     std::fs::write(&path, table).map_err(|e| format!("write {}: {e}", path.display()))
 }

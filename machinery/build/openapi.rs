@@ -1,4 +1,4 @@
-//! Reads the definitions of `k8s-openapi` from its text: JSON names, required marks, descriptions.
+//! Reads the definitions of `k8s-openapi` from its text: JSON names and descriptions.
 //!
 //! The files are generated and regular, so lines and their indentation are enough; six megabytes are
 //! not parsed as Rust.
@@ -12,7 +12,6 @@ pub struct Definition {
     pub doc: String,
     /// JSON name, description; in the order of the file.
     pub properties: Vec<(String, String)>,
-    pub required: Vec<String>,
 }
 
 /// By lower-case OpenAPI name.
@@ -43,16 +42,9 @@ fn definition(text: &str) -> Option<Definition> {
         name: name.trim().to_owned(),
         ..Definition::default()
     };
-    let mut in_required = false;
     for line in text[text.find("json_schema!(")?..].lines() {
         if let Some(rest) = line.strip_prefix("            \"description\": ") {
             d.doc = literal(rest).unwrap_or_default();
-        } else if line == "            \"required\": [" {
-            in_required = true;
-        } else if in_required && line.starts_with("            ]") {
-            in_required = false;
-        } else if in_required {
-            d.required.push(literal(line.trim()).unwrap_or_default());
         } else if line.starts_with(PROPERTY) && (line.ends_with(": {") || line.ends_with(": ({")) {
             d.properties
                 .push((literal(line.trim()).unwrap_or_default(), String::new()));

@@ -1,6 +1,6 @@
 //! Conversion between the versions in which two built-in kinds are served but not stored: events
 //! (stored as core/v1, served by `events.k8s.io/v1` too) and autoscalers (stored as autoscaling/v2,
-//! served as v1 too). Every other kind has one version.
+//! served as v1 too). A kind that is stored in a beta version has the same fields there.
 mod autoscaling;
 
 use serde_json::{Map, Value};
@@ -24,6 +24,7 @@ pub fn convert(kind: &str, from: GroupVersion, to: GroupVersion, object: &mut Va
         ("Event", ("events.k8s.io", "v1"), ("", "v1")) => rename(map, EVENT_FIELDS, true),
         ("HorizontalPodAutoscaler", ("autoscaling", "v1"), ("autoscaling", "v2")) => autoscaling::v1_to_v2(map),
         ("HorizontalPodAutoscaler", ("autoscaling", "v2"), ("autoscaling", "v1")) => autoscaling::v2_to_v1(map),
+        _ if from.1.contains("beta") || to.1.contains("beta") => {}
         _ => return,
     }
     if map.contains_key("apiVersion") {

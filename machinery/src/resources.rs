@@ -1,7 +1,8 @@
-//! The built-in resources: one row a kind (reference: the Kubernetes 1.35 API surface, GA groups).
+//! The built-in resources: one row a kind, for all supported versions.
 mod rows;
 
 use crate::schema::{self, TypeId};
+use keelson_upstream::{Features, Gate};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -27,6 +28,8 @@ pub struct Resource {
     pub storage_version: (&'static str, &'static str),
     pub type_id: TypeId,
     pub list_kind: &'static str,
+    /// The gate without which it is not served.
+    pub gate: Option<Gate>,
 }
 
 #[derive(Debug)]
@@ -39,6 +42,13 @@ pub struct Subresource {
 }
 
 impl Resource {
+    /// Returns whether a server with these features serves it.
+    pub fn is_served(&self, features: &Features) -> bool {
+        let is_requested = features.serves_beta_policies && self.group == "admissionregistration.k8s.io";
+        (is_requested || !self.version.contains("beta"))
+            && schema::get(self.type_id).exists_in(features.version())
+            && self.gate.is_none_or(|gate| features.has(gate))
+    }
     /// `v1` or `apps/v1`.
     pub fn api_version(&self) -> String {
         if self.group.is_empty() {
@@ -79,13 +89,13 @@ static INDEX: LazyLock<Index> = LazyLock::new(|| {
     }
 });
 
+/// Returns the resources of all versions, and the beta forms in which some are stored.
 pub fn all() -> &'static [Resource] {
     &INDEX.rows
 }
-/// Beta resources, which a server offers only on request. They are not part of [`all`].
-pub fn optional() -> &'static [Resource] {
-    static OPTIONAL: LazyLock<Vec<Resource>> = LazyLock::new(|| rows::build(rows::OPTIONAL));
-    &OPTIONAL
+/// Returns the resources that a server with these features serves.
+pub fn served(features: &Features) -> impl Iterator<Item = &'static Resource> {
+    all().iter().filter(|resource| resource.is_served(features))
 }
 pub fn by_resource(group: &str, version: &str, plural: &str) -> Option<&'static Resource> {
     INDEX
@@ -98,33 +108,6 @@ pub fn by_kind(group: &str, version: &str, kind: &str) -> Option<&'static Resour
         .by_kind
         .get(&(group, version, kind))
         .and_then(|i| INDEX.rows.get(*i))
-}
-/// Group and versions in discovery order, preferred version first
-/// (upstream: the priorities of cmd/kube-apiserver/app/aggregator.go).
-pub fn groups() -> &'static [(&'static str, &'static [&'static str])] {
-    &[
-        ("", &["v1"]),
-        ("apiregistration.k8s.io", &["v1"]),
-        ("apps", &["v1"]),
-        ("events.k8s.io", &["v1"]),
-        ("authentication.k8s.io", &["v1"]),
-        ("authorization.k8s.io", &["v1"]),
-        ("autoscaling", &["v2", "v1"]),
-        ("batch", &["v1"]),
-        ("certificates.k8s.io", &["v1"]),
-        ("networking.k8s.io", &["v1"]),
-        ("policy", &["v1"]),
-        ("rbac.authorization.k8s.io", &["v1"]),
-        ("storage.k8s.io", &["v1"]),
-        ("admissionregistration.k8s.io", &["v1"]),
-        ("apiextensions.k8s.io", &["v1"]),
-        ("scheduling.k8s.io", &["v1"]),
-        ("coordination.k8s.io", &["v1"]),
-        ("node.k8s.io", &["v1"]),
-        ("discovery.k8s.io", &["v1"]),
-        ("resource.k8s.io", &["v1"]),
-        ("flowcontrol.apiserver.k8s.io", &["v1"]),
-    ]
 }
 
 /// The prefix of OpenAPI names of a group's types (`io.k8s.api.apps.v1.`).
@@ -180,7 +163,6 @@ pub fn type_of(group: &str, version: &str, kind: &str) -> Option<TypeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use expect_test::expect;
 
     #[test]
     fn every_row_has_its_types() {
@@ -200,58 +182,7 @@ mod tests {
                     s.name
                 );
             }
-            assert!(groups().iter().any(|(g, v)| *g == r.group && v.contains(&r.version)));
         }
-    }
-
-    #[test]
-    fn surface() {
-        let mut lines = String::new();
-        for (group, versions) in groups() {
-            for version in *versions {
-                let name = if group.is_empty() {
-                    version.to_string()
-                } else {
-                    format!("{group}/{version}")
-                };
-                lines += &format!("{name}:");
-                for r in all().iter().filter(|r| r.group == *group && r.version == *version) {
-                    let star = if r.namespaced { "" } else { "*" };
-                    let subs: Vec<_> = r.subresources.iter().map(|s| s.name).collect();
-                    let subs = if subs.is_empty() {
-                        String::new()
-                    } else {
-                        format!("[{}]", subs.join(","))
-                    };
-                    lines += &format!(" {}{star}{subs}", r.plural);
-                }
-                lines.push('\n');
-            }
-        }
-        expect![[r#"
-            v1: bindings componentstatuses* configmaps endpoints events limitranges namespaces*[finalize,status] nodes*[proxy,status] persistentvolumeclaims[status] persistentvolumes*[status] pods[attach,binding,ephemeralcontainers,eviction,exec,log,portforward,proxy,resize,status] podtemplates replicationcontrollers[scale,status] resourcequotas[status] secrets serviceaccounts[token] services[proxy,status]
-            apiregistration.k8s.io/v1: apiservices*[status]
-            apps/v1: controllerrevisions daemonsets[status] deployments[scale,status] replicasets[scale,status] statefulsets[scale,status]
-            events.k8s.io/v1: events
-            authentication.k8s.io/v1: selfsubjectreviews* tokenreviews*
-            authorization.k8s.io/v1: localsubjectaccessreviews selfsubjectaccessreviews* selfsubjectrulesreviews* subjectaccessreviews*
-            autoscaling/v2: horizontalpodautoscalers[status]
-            autoscaling/v1: horizontalpodautoscalers[status]
-            batch/v1: cronjobs[status] jobs[status]
-            certificates.k8s.io/v1: certificatesigningrequests*[approval,status]
-            networking.k8s.io/v1: ingressclasses* ingresses[status] ipaddresses* networkpolicies servicecidrs*[status]
-            policy/v1: poddisruptionbudgets[status]
-            rbac.authorization.k8s.io/v1: clusterrolebindings* clusterroles* rolebindings roles
-            storage.k8s.io/v1: csidrivers* csinodes* csistoragecapacities storageclasses* volumeattachments*[status] volumeattributesclasses*
-            admissionregistration.k8s.io/v1: mutatingwebhookconfigurations* validatingadmissionpolicies*[status] validatingadmissionpolicybindings* validatingwebhookconfigurations*
-            apiextensions.k8s.io/v1: customresourcedefinitions*[status]
-            scheduling.k8s.io/v1: priorityclasses*
-            coordination.k8s.io/v1: leases
-            node.k8s.io/v1: runtimeclasses*
-            discovery.k8s.io/v1: endpointslices
-            resource.k8s.io/v1: deviceclasses* resourceclaims[status] resourceclaimtemplates resourceslices*
-            flowcontrol.apiserver.k8s.io/v1: flowschemas*[status] prioritylevelconfigurations*[status]
-        "#]].assert_eq(&lines);
     }
 
     #[test]

@@ -2,8 +2,10 @@
 //! and keys, patch strategy, default and documentation.
 //!
 //! It is generated at build (see `build/main.rs`) and lies in read-only memory. Types are ordered by
-//! name, fields as in Go.
+//! name, fields as in Go. It has the fields of all supported versions, so every stored object is read whole.
 
+use keelson_upstream::facts::Minors;
+use keelson_upstream::{Features, Gate, KubernetesVersion};
 use std::sync::LazyLock;
 
 /// Index of a type in [`types`].
@@ -85,9 +87,45 @@ pub struct Field {
     /// JSON text of the `+default` mark
     pub default: Option<&'static str>,
     pub doc: &'static str,
+    /// The versions that have the field.
+    minors: Minors,
+    /// The gates without which a write loses the field.
+    pub gates: &'static [Gate],
+    /// The minor versions from which OpenAPI says more or something else than `required` and `doc`.
+    revisions: &'static [(u8, Documentation)],
+}
+
+/// What OpenAPI says about a field in one version.
+#[derive(Clone, Copy, Debug)]
+pub struct Documentation {
+    pub required: bool,
+    pub description: &'static str,
+    pub enum_values: &'static [&'static str],
 }
 
 impl Field {
+    /// Returns whether a version knows the field.
+    pub fn exists_in(&self, version: KubernetesVersion) -> bool {
+        self.minors.contains(version.minor())
+    }
+
+    /// Returns whether a new object may have the field.
+    pub fn is_enabled(&self, features: &Features) -> bool {
+        self.exists_in(features.version()) && self.gates.iter().all(|gate| features.has(*gate))
+    }
+
+    /// Returns what OpenAPI says about the field in a version.
+    pub fn documentation(&self, version: KubernetesVersion) -> Documentation {
+        match self.revisions.iter().rfind(|(minor, _)| *minor <= version.minor()) {
+            Some((_, revised)) => *revised,
+            None => Documentation {
+                required: self.required,
+                description: self.doc,
+                enum_values: &[],
+            },
+        }
+    }
+
     /// The type of the field's value, of its items or of its map values, when that is a message.
     pub fn message(&self) -> Option<TypeId> {
         match self.kind {
@@ -113,6 +151,8 @@ pub struct Type {
     pub atomic: bool,
     /// Its JSON has `apiVersion` and `kind`, which protobuf leaves to the envelope (Go's `TypeMeta`).
     pub type_meta: bool,
+    /// The versions that have the type.
+    minors: Minors,
     pub fields: &'static [Field],
     /// Indices of `fields`, ordered by tag.
     pub(crate) by_tag: &'static [u8],
@@ -125,6 +165,11 @@ pub struct Type {
 }
 
 impl Type {
+    /// Returns whether a version knows the type.
+    pub fn exists_in(&self, version: KubernetesVersion) -> bool {
+        self.minors.contains(version.minor())
+    }
+
     const fn completed(mut self) -> Type {
         let mut index = 0;
         while index < self.fields.len() {
@@ -182,7 +227,7 @@ impl Type {
 }
 
 mod table {
-    use super::{Field, Kind, ListType, Shape, Type, TypeId};
+    use super::{Documentation, Field, Gate, Kind, ListType, Minors, Shape, Type, TypeId};
     include!(concat!(env!("OUT_DIR"), "/table.rs"));
 }
 pub use table::{API_VERSION_DOC, JSON_SCHEMA_PROPS, KIND_DOC};
@@ -196,6 +241,7 @@ pub fn get(id: TypeId) -> &'static Type {
         doc: "",
         atomic: false,
         type_meta: false,
+        minors: Minors { first: 0, last: 0 },
         fields: &[],
         by_tag: &[],
         at_tag: &[],
@@ -211,6 +257,28 @@ pub fn by_name(name: &str) -> Option<TypeId> {
     u16::try_from(found).ok().map(TypeId)
 }
 
+/// Returns for each type, by its index, whether a field that `is_wanted` is anywhere in it.
+pub fn holders(is_wanted: impl Fn(&Field) -> bool) -> Vec<bool> {
+    let mut holds: Vec<bool> = types().iter().map(|own| own.fields.iter().any(&is_wanted)).collect();
+    // Types refer to each other in circles, so this repeats until nothing changes.
+    let mut has_changed = true;
+    while std::mem::take(&mut has_changed) {
+        for (index, own) in types().iter().enumerate() {
+            if !holds[index]
+                && own
+                    .fields
+                    .iter()
+                    .filter_map(Field::message)
+                    .any(|id| holds[usize::from(id.0)])
+            {
+                holds[index] = true;
+                has_changed = true;
+            }
+        }
+    }
+    holds
+}
+
 /// The type of every object's `metadata`.
 pub fn object_meta() -> Option<TypeId> {
     static ID: LazyLock<Option<TypeId>> = LazyLock::new(|| by_name("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"));
@@ -221,25 +289,24 @@ pub fn object_meta() -> Option<TypeId> {
 mod tests {
     use super::*;
 
-    /// The GA groups and what they refer to; a change here means that the sources changed.
     #[test]
-    fn marks_are_those_of_the_source() {
-        let fields = || types().iter().flat_map(|t| t.fields);
-        let counted = [
-            ("+listType=", fields().filter(|f| f.list_type.is_some()).count()),
-            ("+listMapKey=", fields().map(|f| f.list_map_keys.len()).sum()),
-            (
-                "+patchMergeKey=",
-                fields().filter(|f| f.patch_merge_key.is_some()).count(),
-            ),
-            (
-                "+patchStrategy=",
-                fields().filter(|f| !f.patch_strategy.is_empty()).count(),
-            ),
-        ];
-        assert_eq!(counted, table::MARKS, "the table dropped a mark");
-        assert_eq!(counted.map(|c| c.1), [317, 72, 54, 58]);
-        assert_eq!(types().len(), 656);
+    fn a_field_is_described_as_its_version_describes_it() {
+        let deployment = get(by_name("io.k8s.api.apps.v1.Deployment").unwrap());
+        let spec = deployment.field("spec").unwrap();
+        assert!(!spec.documentation(KubernetesVersion::V1_35).required);
+        assert!(spec.documentation(KubernetesVersion::V1_37).required);
+        let pod = get(by_name("io.k8s.api.core.v1.PodSpec").unwrap());
+        let policy = pod
+            .field("restartPolicy")
+            .unwrap()
+            .documentation(KubernetesVersion::V1_35);
+        assert_eq!(policy.enum_values, ["Always", "Never", "OnFailure"]);
+        assert!(!pod.field("workloadRef").unwrap().exists_in(KubernetesVersion::V1_36));
+        assert!(
+            !pod.field("schedulingGroup")
+                .unwrap()
+                .exists_in(KubernetesVersion::V1_35)
+        );
     }
 
     #[test]

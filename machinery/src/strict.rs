@@ -7,6 +7,7 @@ pub use crate::go_text::quote;
 pub use check::is_forgotten;
 
 use crate::schema::TypeId;
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 
 /// How many strict errors one body can produce, as upstream.
@@ -47,7 +48,16 @@ pub fn check_json_patch(bytes: &[u8]) -> Result<Vec<String>, serde_json::Error> 
 /// Go's types take for absent (null, and zero in fields that are left out when zero) is removed as well. A null in
 /// a list or map becomes the zero value.
 pub fn prune_unknown(id: TypeId, value: &mut Value) -> Result<Vec<String>, String> {
-    check::check(id, value)
+    prune_unknown_in(None, id, value)
+}
+
+/// Does what [`prune_unknown`] does. With a version, the fields of other versions are unknown too.
+pub fn prune_unknown_in(
+    version: Option<KubernetesVersion>,
+    id: TypeId,
+    value: &mut Value,
+) -> Result<Vec<String>, String> {
+    check::check(id, value, version)
 }
 
 #[cfg(test)]

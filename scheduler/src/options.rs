@@ -2,6 +2,7 @@ use crate::config::{ClientConnection, Config};
 use keelson_client::Client;
 use keelson_client::leader::LeaderElection;
 use keelson_metrics::Registry;
+use keelson_upstream::Features;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,6 +10,8 @@ use std::time::Duration;
 /// Settings of the scheduler; the defaults are those of kube-scheduler.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The Kubernetes version and the feature gates.
+    pub features: Features,
     /// Pods whose `spec.schedulerName` is this are ours.
     pub scheduler_name: String,
     /// Wait for this Lease before scheduling; `None` schedules at once. The identity must differ between processes.
@@ -28,6 +31,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Options {
+            features: Features::default(),
             scheduler_name: crate::DEFAULT_SCHEDULER.to_owned(),
             leader_election: None,
             config: None,

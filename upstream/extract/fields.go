@@ -65,6 +65,9 @@ func structTag(field *ast.Field, key string) []string {
 
 func describeMessage(source *release, name string, described *message) []fact {
 	declaration := source.load(described.packagePath).types[described.name]
+	if underlying, isDerived := declaration.file.namedType(declaration.Type); isDerived {
+		declaration = underlying
+	}
 	head := fact{name: name}
 	head.set("map", append(described.marks["structType"], described.marks["mapType"]...)...)
 	byTag := map[string]*ast.Field{}
@@ -90,7 +93,7 @@ func describeField(typeName string, field messageField, file *goFile, goField *a
 		goField = &ast.Field{Names: []*ast.Ident{ast.NewIdent(field.name)}}
 	}
 	json := structTag(goField, "json")
-	isInlined := json[0] == "" && len(goField.Names) == 0
+	isInlined := json[0] == "" && len(goField.Names) == 0 && strings.Contains(field.valueType, ".")
 	if json[0] == "" || json[0] == "-" {
 		json = []string{field.name, "omitempty"}
 	}

@@ -15,12 +15,13 @@ var loggingFlagFiles = []string{"component-base/logs/api/v1/options.go"}
 var serverFlagFiles = []string{serverOptions + "serving.go", "component-base/metrics/options.go", "component-base/compatibility/registry.go"}
 var electedFlagFiles = []string{serverOptions + "auth*n.go", "component-base/config/options/*.go"}
 
-// flagFiles are the files that define each component's flags. A test compares the result with the programs' help.
+// flagFiles are the files that define each component's flags.
 var flagFiles = map[string][]string{
 	"kube-apiserver": slices.Concat(loggingFlagFiles, serverFlagFiles, []string{
 		"kubernetes/cmd/kube-apiserver/app/options/*.go",
 		"kubernetes/pkg/controlplane/apiserver/options/*.go",
 		"kubernetes/pkg/kubeapiserver/options/*.go",
+		"kubernetes/plugin/pkg/admission/defaulttolerationseconds/*.go",
 		serverOptions + "admission.go",
 		serverOptions + "api_enablement.go",
 		serverOptions + "audit.go",
@@ -70,13 +71,19 @@ func flagsOfFile(component string, file *goFile) []fact {
 		if !isCall || len(call.Args) < 3 {
 			continue
 		}
+		// Go's own package takes the name first.
+		if function, isQualified := call.Fun.(*ast.SelectorExpr); isQualified && lastName(function.X) == "flag" {
+			if name, isConstant := file.text(call.Args[0]); isConstant {
+				facts = append(facts, fact{name: component + "/" + name})
+			}
+		}
 		method := flagDefinition.FindStringSubmatch(lastName(call.Fun))
 		// A wrapper passes on its parameter `name`, and defines no flag itself.
 		if method == nil || lastName(call.Args[1]) == "name" {
 			continue
 		}
 		for _, name := range flagNames(file, call.Args[1]) {
-			flag := fact{name: component + "/" + name}
+			flag := fact{name: component + "/" + strings.ReplaceAll(name, "_", "-")}
 			flag.set("type", strings.ToLower(method[1]))
 			facts = append(facts, flag)
 		}

@@ -9,6 +9,7 @@ use keelson_auth::Authorizer;
 use keelson_auth::rbac::Rbac;
 use keelson_kinds::objects::{Caches, Objects};
 use keelson_machinery::status::ApiError;
+use keelson_upstream::Features;
 use keelson_webhooks::Dialer;
 use serde_json::Value;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub const OPTIONAL_PLUGINS: &[&str] = &[
 /// Which plugins run, and their settings.
 #[derive(Clone, Debug)]
 pub struct ChainOptions {
+    pub features: Features,
     /// Names from [`PLUGINS`].
     pub disabled_plugins: Vec<String>,
     pub settings: super::Settings,
@@ -64,6 +66,7 @@ pub struct ChainOptions {
 impl Default for ChainOptions {
     fn default() -> Self {
         ChainOptions {
+            features: Features::default(),
             disabled_plugins: Vec::new(),
             settings: super::Settings::default(),
             toleration_seconds: [300, 300],

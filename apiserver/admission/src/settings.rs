@@ -15,8 +15,6 @@ const VERSION: &str = "apiserver.config.k8s.io/v1";
 pub struct Settings {
     /// Which of [`OPTIONAL_PLUGINS`](super::OPTIONAL_PLUGINS) run.
     pub enabled_plugins: Vec<String>,
-    /// Whether MutatingAdmissionPolicies are served and enforced.
-    pub mutating_policies: bool,
     configurations: BTreeMap<String, Value>,
     pub(super) pod_security: pod_security::Config,
     pub(super) mutating_credentials: Credentials,

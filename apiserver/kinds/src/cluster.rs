@@ -139,17 +139,25 @@ impl Strategy for Namespace {
 
 pub struct Node;
 
-impl Strategy for Node {
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &["spec.configSource", "status.config", "status.declaredFeatures"]
+/// Drops the fields of dynamic kubelet configuration, which upstream has removed together with its gate.
+fn drop_config_source(object: &mut Value, old: &Value) {
+    for (part, name) in [("spec", "configSource"), ("status", "config")] {
+        if old[part][name].is_null() {
+            tree::remove(object, part, name);
+        }
     }
+}
+
+impl Strategy for Node {
     /// A kubelet registers with its status.
     fn prepare_for_create(&self, _c: &Context<'_>, object: &mut Value) {
+        drop_config_source(object, &Value::Null);
         first_range(object);
         tree::remove(object, "metadata", "generation");
     }
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
+        drop_config_source(object, old);
         standard::prepare_for_update(c, object, old);
         first_range(object);
     }

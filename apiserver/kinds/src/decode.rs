@@ -5,6 +5,7 @@ use super::quantities;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::strict;
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 
 /// `fieldValidation` of a write.
@@ -43,8 +44,8 @@ pub struct Decoded {
 /// Where the fields of a kind are listed.
 #[derive(Clone, Copy)]
 pub enum Fields<'a> {
-    /// In the table of built-in types.
-    BuiltIn(TypeId),
+    /// In the table of built-in types. Without a version, the fields of all versions are known.
+    BuiltIn(TypeId, Option<KubernetesVersion>),
     /// In the schema of its definition.
     Custom(&'a Custom),
 }
@@ -58,8 +59,8 @@ pub fn check(
     validation: Validation,
 ) -> Result<Decoded, String> {
     let mut problems = match fields {
-        Fields::BuiltIn(id) => {
-            let unknown = strict::prune_unknown(id, &mut value)?;
+        Fields::BuiltIn(id, version) => {
+            let unknown = strict::prune_unknown_in(version, id, &mut value)?;
             quantities::read(id, &mut value)?;
             unknown
         }

@@ -5,6 +5,7 @@ use super::{Strategy, dispatch, standard};
 use keelson_api_common::opaque::Opaque;
 use keelson_machinery::resources::{self, Resource};
 use keelson_machinery::schema::TypeId;
+use keelson_upstream::Features;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
@@ -190,20 +191,16 @@ static BUILT_IN: LazyLock<BuiltIn> = LazyLock::new(|| {
     }
 });
 
-/// The built-in kinds, in the order of discovery.
+/// The built-in kinds of all versions, and the beta forms in which some are stored.
 pub fn built_in() -> &'static [Arc<Kind>] {
     &BUILT_IN.kinds
 }
 
-/// The beta kinds, which are served only on request: MutatingAdmissionPolicy and its binding.
-pub fn optional() -> &'static [Arc<Kind>] {
-    static OPTIONAL: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
-        resources::optional()
-            .iter()
-            .map(|r| Arc::new(Kind::built_in(r)))
-            .collect()
-    });
-    &OPTIONAL
+/// Returns the built-in kinds that a server with these features serves.
+pub fn served(features: &Features) -> impl Iterator<Item = &'static Arc<Kind>> {
+    let rows = resources::all().iter().zip(built_in());
+    rows.filter(|(resource, _)| resource.is_served(features))
+        .map(|(_, kind)| kind)
 }
 
 /// A built-in kind by its name, which is known to exist wherever the server itself asks.

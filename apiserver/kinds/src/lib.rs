@@ -10,6 +10,7 @@ use field::{Errors, Field};
 use keelson_api_common::Warnings;
 use keelson_apply::managed::Reset;
 use keelson_machinery::status::ApiError;
+use keelson_upstream::Features;
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -28,13 +29,13 @@ pub mod custom;
 pub mod decode;
 mod devices;
 pub mod diff;
-mod disabled;
 mod dispatch;
 mod event;
 mod exemptions;
 mod field;
 mod flow_control;
 pub mod flow_defaults;
+pub mod gated;
 pub mod go_json;
 mod internal;
 pub mod ip;
@@ -60,16 +61,18 @@ pub mod standard;
 mod storage;
 pub mod stored;
 pub mod unstructured;
+pub mod version_change;
 mod warnings;
 mod webhooks;
 mod workloads;
 
 pub use api_service::local_condition;
-pub use kind::{Kind, Name, Representation, Subresource, built_in, find, optional};
+pub use kind::{Kind, Name, Representation, Subresource, built_in, find, served};
 
 /// Context of a write.
 pub struct Context<'a> {
     pub resource: &'a Kind,
+    pub features: Features,
     /// Empty, `status`, …
     pub subresource: &'a str,
     pub dry_run: bool,
@@ -81,10 +84,6 @@ pub struct Context<'a> {
 pub trait Strategy: Send + Sync {
     /// Fills in what no default of a field does, whoever writes; clients own it as they own defaults.
     fn complete(&self, _object: &mut Value) {}
-    /// Dotted paths of fields whose features are disabled. A write loses them, unless the object already has them.
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &[]
-    }
     /// Drops what a creator may not set (status) and sets what the server decides (`metadata.generation`).
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);
@@ -95,8 +94,8 @@ pub trait Strategy: Send + Sync {
         standard::prepare_for_update(c, object, old);
     }
     /// What this throws away of a write, so that the writer does not come to own it (upstream: GetResetFields).
-    fn reset_fields(&self, c: &Context<'_>) -> Reset<'static> {
-        standard::reset_fields(c)
+    fn reset_fields(&self, kind: &Kind, subresource: &str) -> Reset<'static> {
+        standard::reset_fields(kind, subresource)
     }
     /// Of a new object, or of one that changes `old`.
     fn validate_metadata(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Errors {
@@ -179,14 +178,18 @@ pub trait Strategy: Send + Sync {
 /// Drops what a creator may not set, and sets what the server decides.
 pub fn prepare_for_create(c: &Context<'_>, object: &mut Value) {
     let s = c.resource.strategy();
-    disabled::drop_fields(object, None, s.disabled_fields());
+    if let Some(id) = c.resource.type_id() {
+        gated::drop_disabled(id, object, None, &c.features);
+    }
     s.prepare_for_create(c, object);
 }
 
 /// Restores what an updater may not change.
 pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
     let s = c.resource.strategy();
-    disabled::drop_fields(object, Some(old), s.disabled_fields());
+    if let Some(id) = c.resource.type_id() {
+        gated::drop_disabled(id, object, Some(old), &c.features);
+    }
     s.prepare_for_update(c, object, old);
 }
 

@@ -9,9 +9,6 @@ use std::collections::HashSet;
 pub struct Lease;
 
 impl Strategy for Lease {
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &["spec.strategy", "spec.preferredHolder"]
-    }
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         spec.at("leaseDurationSeconds").at_least(1, "must be greater than 0", e);
@@ -166,11 +163,11 @@ impl Strategy for PodTemplate {
     }
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);
-        pod::prepare::drop_disabled(object, None, &["template", "spec"]);
+        pod::prepare::align_account_names(object, None, &["template", "spec"]);
     }
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
-        pod::prepare::drop_disabled(object, Some(old), &["template", "spec"]);
+        pod::prepare::align_account_names(object, Some(old), &["template", "spec"]);
         standard::prepare_for_update(c, object, old);
     }
 

@@ -7,26 +7,7 @@ use serde_json::Value;
 use std::sync::LazyLock;
 
 /// Which types have an amount somewhere in them, by their index.
-static HOLDERS: LazyLock<Vec<bool>> = LazyLock::new(|| {
-    let types = schema::types();
-    let mut holds = vec![false; types.len()];
-    loop {
-        let mut is_done = true;
-        for (i, t) in types.iter().enumerate() {
-            let has = |f: &schema::Field| match f.kind {
-                Kind::Quantity => true,
-                Kind::Message(id) => holds.get(usize::from(id.0)) == Some(&true),
-                _ => false,
-            };
-            if !holds[i] && t.fields.iter().any(has) {
-                (holds[i], is_done) = (true, false);
-            }
-        }
-        if is_done {
-            return holds;
-        }
-    }
-});
+static HOLDERS: LazyLock<Vec<bool>> = LazyLock::new(|| schema::holders(|field| field.kind == Kind::Quantity));
 
 /// An error is the first complaint, in upstream's words.
 pub fn read(id: TypeId, object: &mut Value) -> Result<(), String> {

@@ -6,6 +6,7 @@ use serde_json::json;
 
 fn context(group: &str, version: &str, plural: &str, subresource: &'static str) -> Context<'static> {
     Context {
+        features: Default::default(),
         resource: find(group, version, plural).unwrap(),
         subresource,
         dry_run: false,
@@ -185,6 +186,7 @@ fn any_shape_is_survived() {
     for r in built_in() {
         for subresource in ["", "status", "finalize", "approval", "ephemeralcontainers", "resize"] {
             let c = Context {
+                features: Default::default(),
                 resource: r,
                 subresource,
                 dry_run: false,

@@ -66,11 +66,7 @@ fn wanted(registry: &Registry) -> BTreeMap<String, Value> {
     for (group, version) in registry.custom_versions() {
         add(&group, &version, CUSTOM_PRIORITY, ALWAYS);
     }
-    let catalogue = registry.catalogue();
-    let optional = keelson_kinds::optional()
-        .iter()
-        .filter(|k| catalogue.find(&k.group, &k.version, &k.plural).is_some());
-    for kind in keelson_kinds::built_in().iter().chain(optional) {
+    for kind in keelson_kinds::served(&registry.features) {
         // APIServices themselves have none: without them there would be no way back.
         let priority = crate::catalogue::built_in_priority(&kind.group, &kind.version);
         if let Some(priority) = priority.filter(|_| kind.group != "apiregistration.k8s.io") {

@@ -1,6 +1,6 @@
 //! The objects that every cluster starts with: namespaces, RBAC policy, priority classes, the Service
 //! `default/kubernetes` and what delegated authentication reads. Written once; what exists is left alone,
-//! except the addresses of this server.
+//! except the addresses of this server, and the rules that a later Kubernetes version adds to a role.
 //!
 //! A crash in between leaves some of them; the next start writes the rest.
 use ipnet::IpNet;
@@ -8,6 +8,7 @@ use keelson_auth::front_proxy::FrontProxy;
 use keelson_kinds::objects::Objects;
 use keelson_kinds::{Kind, require as resource};
 use keelson_machinery::status::ApiError;
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -19,6 +20,7 @@ pub(crate) mod insight;
 pub mod keep;
 pub(crate) mod masters;
 mod proxies;
+mod roles;
 mod service;
 
 use service::Occasion;
@@ -27,6 +29,7 @@ pub use service::kubernetes_service_ip;
 /// What the objects say about this server.
 #[derive(Clone, Debug)]
 pub struct Options {
+    pub version: KubernetesVersion,
     /// Where clients reach it.
     pub advertise: SocketAddr,
     /// Its Service gets the first address of the first range.
@@ -62,7 +65,7 @@ fn namespaces() -> Result<Vec<Wanted>, ApiError> {
 
 fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
     let mut rest = Vec::new();
-    for e in keelson_auth::default_policy::entries() {
+    for e in keelson_auth::default_policy::entries(options.version) {
         rest.push(Wanted {
             resource: resource("rbac.authorization.k8s.io", "v1", e.plural)?,
             namespace: e.namespace,
@@ -116,8 +119,8 @@ pub async fn run(objects: Arc<dyn Objects>, options: &Options) -> Result<(), Api
     tokio::try_join!(
         ensure(&objects, wanted(options)?),
         ensure_service(&*objects, options, Occasion::Start)
-    )
-    .map(drop)
+    )?;
+    roles::add_later_rules(&*objects, options.version).await
 }
 
 async fn ensure_service(objects: &dyn Objects, options: &Options, occasion: Occasion) -> Result<(), ApiError> {
@@ -175,6 +178,7 @@ mod tests {
 
     fn options(port: u16) -> Options {
         Options {
+            version: KubernetesVersion::OLDEST,
             advertise: SocketAddr::new("192.0.2.1".parse().unwrap(), port),
             service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],
             client_ca: "PEM".into(),

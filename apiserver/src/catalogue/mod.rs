@@ -7,12 +7,13 @@ pub use sources::{CUSTOM_PRIORITY, Priority, Sources, built_in_priority};
 
 use crate::aggregation::Remote;
 use keelson_api_common::computed;
-use keelson_kinds::{Kind, Name, built_in};
-use keelson_machinery::resources;
+use keelson_kinds::{Kind, Name};
+use keelson_upstream::Features;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 pub struct Catalogue {
+    pub features: Features,
     /// In the order of discovery.
     pub groups: Vec<Group>,
     by_name: HashMap<Name, usize>,
@@ -38,34 +39,14 @@ pub struct Version {
 }
 
 impl Catalogue {
-    pub fn new(groups: Vec<Group>) -> Self {
+    pub fn new(features: Features, groups: Vec<Group>) -> Self {
         let by_name = groups.iter().enumerate().map(|(i, g)| (g.name.clone(), i));
         Catalogue {
+            features,
             by_name: by_name.collect(),
             has_remotes: groups.iter().flat_map(|g| &g.versions).any(|v| v.remote.is_some()),
             groups,
         }
-    }
-
-    /// The built-in kinds.
-    pub fn built_in() -> Self {
-        let kinds_of = |group: &str, version: &str| {
-            let of = built_in().iter().filter(|k| k.group == group && k.version == version);
-            of.cloned().collect()
-        };
-        let groups = resources::groups().iter().map(|(group, versions)| Group {
-            name: Name::Borrowed(group),
-            versions: versions
-                .iter()
-                .map(|version| Version {
-                    name: Name::Borrowed(version),
-                    kinds: kinds_of(group, version),
-                    remote: None,
-                    computed: Vec::new(),
-                })
-                .collect(),
-        });
-        Catalogue::new(groups.collect())
     }
 
     pub fn group(&self, name: &str) -> Option<&Group> {

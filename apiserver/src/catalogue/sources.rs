@@ -4,6 +4,7 @@ use super::{Catalogue, Group, Version};
 use crate::aggregation::Remote;
 use keelson_api_common::computed;
 use keelson_kinds::{Kind, Name, crd};
+use keelson_upstream::Features;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,8 +67,8 @@ pub fn built_in_priority(group: &str, version: &str) -> Option<Priority> {
 
 #[derive(Default)]
 pub struct Sources {
-    /// The beta kinds that are switched on.
-    pub optional: &'static [Arc<Kind>],
+    /// They select the built-in kinds.
+    pub features: Features,
     /// Of definitions.
     pub custom: Vec<Arc<Kind>>,
     /// Of APIServices with a Service.
@@ -80,12 +81,8 @@ impl Sources {
     /// Everything in the order of discovery (upstream: apiregistration/v1/helper, SortedByGroupAndVersion).
     pub fn catalogue(&self) -> Catalogue {
         let mut groups: BTreeMap<Name, Vec<(Priority, Version)>> = BTreeMap::new();
-        for group in Catalogue::built_in().groups {
-            let versions = group.versions.into_iter();
-            let ranked = versions.map(|v| (built_in_priority(&group.name, &v.name).unwrap_or(CUSTOM_PRIORITY), v));
-            groups.insert(group.name.clone(), ranked.collect());
-        }
-        for kind in self.optional.iter().chain(&self.custom) {
+        let built_in: Vec<&Arc<Kind>> = keelson_kinds::served(&self.features).collect();
+        for kind in built_in.into_iter().chain(&self.custom) {
             let versions = groups.entry(kind.group.clone()).or_default();
             match versions.iter_mut().find(|(_, v)| v.name == kind.version) {
                 // A definition cannot replace what is built in.
@@ -139,7 +136,7 @@ impl Sources {
             let key = |priority: i64, group: &Group| (!group.name.is_empty(), Reverse(priority));
             key(*a, x).cmp(&key(*b, y)).then_with(|| x.name.cmp(&y.name))
         });
-        Catalogue::new(ranked.into_iter().map(|(_, group)| group).collect())
+        Catalogue::new(self.features, ranked.into_iter().map(|(_, group)| group).collect())
     }
 }
 
@@ -179,8 +176,8 @@ mod tests {
             };
             c.groups.iter().map(|g| format!("{} {}", g.name, versions(g))).collect()
         };
-        let built_in = names(&Catalogue::built_in());
-        assert_eq!(names(&Sources::default().catalogue()), built_in);
+        let built_in = names(&Sources::default().catalogue());
+        assert!(built_in[1].contains("apiregistration") && built_in[2].contains("apps"));
 
         let sources = Sources {
             remote: vec![

@@ -15,6 +15,7 @@ use keelson_machinery::schema::TypeId;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, resources, strict};
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 
 /// Largest request body, bytes (upstream: MaxRequestBodyBytes).
@@ -86,6 +87,7 @@ async fn discard(mut body: Body, bytes_max: usize) {
 
 /// Decodes a body of the expected kind (group, version, kind). Protobuf says its kind in the envelope.
 pub fn decode(
+    kubernetes: KubernetesVersion,
     bytes: &[u8],
     encoding: Encoding,
     expected: (&str, &str, &str),
@@ -102,6 +104,7 @@ pub fn decode(
         check_kind(envelope.api_version, envelope.kind, expected)?;
         let id = type_of(group, version, kind)?;
         let mut value = codec::proto_to_value(id, envelope.raw).map_err(|e| ApiError::bad_request(e.to_string()))?;
+        keelson_kinds::gated::drop_unknown(id, &mut value, kubernetes);
         value["apiVersion"] = expected_version.into();
         value["kind"] = kind.into();
         return Ok(Decoded {
@@ -117,7 +120,7 @@ pub fn decode(
     check_type_meta(&value).map_err(|why| unrecognized(expected.2, bytes, &why))?;
     let text = |k: &str| value.get(k).and_then(Value::as_str).unwrap_or("");
     check_kind(text("apiVersion"), text("kind"), expected)?;
-    let fields = Fields::BuiltIn(type_of(group, version, kind)?);
+    let fields = Fields::BuiltIn(type_of(group, version, kind)?, Some(kubernetes));
     let mut decoded = check(value, fields, duplicates, validation).map_err(|why| refused(expected, &why))?;
     decoded.value["apiVersion"] = expected_version.into();
     decoded.value["kind"] = kind.into();

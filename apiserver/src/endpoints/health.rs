@@ -5,25 +5,25 @@ use http::Response;
 use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_metrics::{CONTENT_TYPE, HealthChecks};
+use keelson_upstream::KubernetesVersion;
 use serde_json::json;
 use std::time::Duration;
 
 /// A store without a quorum does not answer, and balancers need to know soon (upstream: etcd-readycheck-timeout).
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What this server stands in for.
-pub const GIT_VERSION: &str = concat!("v1.35.4+keelson.", env!("CARGO_PKG_VERSION"));
 pub const PLATFORM: &str = if cfg!(target_arch = "aarch64") {
     "linux/arm64"
 } else {
     "linux/amd64"
 };
 
-pub fn version() -> Response<Body> {
+pub fn version(version: KubernetesVersion) -> Response<Body> {
+    let minor = version.minor().to_string();
     let v = json!({
-        "major": "1", "minor": "35", "emulationMajor": "1", "emulationMinor": "35",
-        "minCompatibilityMajor": "1", "minCompatibilityMinor": "34",
-        "gitVersion": GIT_VERSION, "gitCommit": "", "gitTreeState": "clean", "buildDate": "1970-01-01T00:00:00Z",
+        "major": "1", "minor": minor, "emulationMajor": "1", "emulationMinor": minor,
+        "minCompatibilityMajor": "1", "minCompatibilityMinor": (version.minor() - 1).to_string(),
+        "gitVersion": version.git_version(), "gitCommit": "", "gitTreeState": "clean", "buildDate": "1970-01-01T00:00:00Z",
         "goVersion": "", "compiler": "rustc", "platform": PLATFORM,
     });
     super::pretty::document(&v)

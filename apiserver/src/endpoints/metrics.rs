@@ -2,7 +2,6 @@
 //!
 //! A request updates one counter and one histogram. Everything else is read at the time of a scrape.
 
-use super::health::GIT_VERSION;
 use super::{Api, respond};
 use crate::catalogue::Catalogue;
 use http::{HeaderMap, Response, StatusCode, header};
@@ -10,6 +9,7 @@ use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use keelson_metrics::{CONTENT_TYPE, Counter, Family, Histogram, Owner, Page, Registry};
+use keelson_upstream::KubernetesVersion;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,8 +40,8 @@ const CERTIFICATE_HOURS: [f64; 14] = [
 const NAMED_PATHS: [&str; 7] = ["/healthz", "/livez", "/readyz", "/metrics", "/version", "/api", "/apis"];
 
 /// A registry for a component of the control plane, which starts with `kubernetes_build_info`.
-pub fn component_registry() -> Registry {
-    Registry::default().with_build_info(GIT_VERSION)
+pub fn component_registry(version: KubernetesVersion) -> Registry {
+    Registry::default().with_build_info(version.git_version())
 }
 
 pub(crate) struct Metrics {

@@ -36,7 +36,7 @@ pub(crate) mod yaml;
 
 use crate::streaming::machines;
 pub use console::Console;
-pub use health::{GIT_VERSION, StoreTrouble};
+pub use health::StoreTrouble;
 use keelson_api_common::RequestInfo;
 use keelson_stdx::log_level;
 pub use metrics::component_registry;
@@ -221,7 +221,7 @@ impl Api {
             return Ok(respond::bytes(200, "text/plain; charset=utf-8", page));
         }
         match info.path.trim_end_matches('/') {
-            "/version" => return Ok(health::version()),
+            "/version" => return Ok(health::version(self.registry.features.version())),
             "/metrics" => return metrics::respond(self, info),
             "/metrics/slis" => return Ok(self.health.page()),
             "/.well-known/openid-configuration" => {

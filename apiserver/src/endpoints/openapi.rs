@@ -31,12 +31,12 @@ fn described<'a>(kinds: impl Iterator<Item = &'a Custom>) -> Vec<CustomKind> {
     described.filter_map(Result::ok).collect()
 }
 
-/// Digest of what documents are made of: this build, their place, and the definitions in them.
-fn digest<'a>(place: &str, kinds: impl Iterator<Item = &'a Custom>) -> String {
+/// Digest of what documents are made of: this build and its features, their place, and the definitions in them.
+fn digest<'a>(catalogue: &Catalogue, place: &str, kinds: impl Iterator<Item = &'a Custom>) -> String {
     use sha2::Digest;
     let mut hash = sha2::Sha512::new();
     hash.update(concat!(env!("CARGO_PKG_VERSION"), " "));
-    hash.update(place);
+    hash.update(format!("{:?} {place}", catalogue.features));
     for kind in kinds {
         hash.update([0]);
         hash.update(kind.fingerprint());
@@ -65,7 +65,10 @@ fn index(catalogue: &Catalogue) -> Value {
         let url = match &version.remote {
             // Another server's document has its own hash.
             Some(remote) => remote.documents().openapi_v3.clone()?,
-            None => format!("/openapi/v3/{place}?hash={}", digest(&place, custom(version))),
+            None => format!(
+                "/openapi/v3/{place}?hash={}",
+                digest(catalogue, &place, custom(version))
+            ),
         };
         Some((place, json!({ "serverRelativeURL": url })))
     };
@@ -98,7 +101,7 @@ impl Documents {
         let tags: Vec<&str> = std::iter::once(kind)
             .chain(others.iter().map(|(tag, _)| tag.as_str()))
             .collect();
-        let tag = format!("\"{}\"", digest(&tags.join(" "), all_custom(&catalogue)));
+        let tag = format!("\"{}\"", digest(&catalogue, &tags.join(" "), all_custom(&catalogue)));
         if respond::is_known(headers, &tag) {
             return Ok(respond::tagged(respond::not_modified(), &tag));
         }
@@ -107,8 +110,8 @@ impl Documents {
             let kinds: Vec<&CustomKind> = kinds.iter().collect();
             let others: Vec<&Part> = others.iter().map(|(_, part)| &**part).collect();
             match proto {
-                true => openapi::v2_proto_with(&kinds, &others),
-                false => openapi::v2_with(&kinds, &others),
+                true => openapi::v2_proto_with(&catalogue.features, &kinds, &others),
+                false => openapi::v2_with(&catalogue.features, &kinds, &others),
             }
         });
         let (body, is_compressed) = document.await?.for_client(headers)?;
@@ -143,11 +146,12 @@ fn all_custom(catalogue: &Catalogue) -> impl Iterator<Item = &Custom> {
 /// The document of one group version.
 fn v3(catalogue: &Catalogue, wanted: &str, headers: &HeaderMap) -> Option<Response<Body>> {
     let (place, group, version) = versions(catalogue).find(|(place, ..)| place == wanted)?;
-    let tag = format!("\"{}\"", digest(&place, custom(version)));
+    let tag = format!("\"{}\"", digest(catalogue, &place, custom(version)));
     let make = || {
         let kinds = described(custom(version));
         let kinds: Vec<&CustomKind> = kinds.iter().collect();
-        openapi::v3(group, &version.name).unwrap_or_else(|| openapi::custom_v3(&kinds))
+        openapi::v3(&catalogue.features, group, &version.name)
+            .unwrap_or_else(|| openapi::custom_v3(&catalogue.features, &kinds))
     };
     let mut r = match respond::is_known(headers, &tag) {
         true => respond::not_modified(),

@@ -255,7 +255,13 @@ impl Call<'_> {
         let encoding = negotiate::content(self.headers)?;
         let decoded = match self.resource.custom().filter(|_| self.is_own_kind(sub)) {
             Some(custom) => body::decode_custom(body, encoding, self.body_kind(sub), custom, self.validation()?)?,
-            None => body::decode(body, encoding, self.body_kind(sub), self.validation()?)?,
+            None => body::decode(
+                self.api.registry.features.version(),
+                body,
+                encoding,
+                self.body_kind(sub),
+                self.validation()?,
+            )?,
         };
         self.warnings.add(decoded.warnings);
         audit::record_request(&decoded.value);
@@ -411,7 +417,8 @@ impl Call<'_> {
             Some(custom) => Fields::Custom(custom),
             None => {
                 let (group, version, name) = self.body_kind(sub);
-                Fields::BuiltIn(resources::type_of(group, version, name).ok_or_else(no_route)?)
+                let id = resources::type_of(group, version, name).ok_or_else(no_route)?;
+                Fields::BuiltIn(id, Some(self.api.registry.features.version()))
             }
         };
         let check = |tree: &mut Value| {

@@ -106,7 +106,7 @@ impl Registry {
         reservation: &mut Reservation,
     ) -> Result<Written, ApiError> {
         let r = &*ask.resource;
-        let context = ask.context();
+        let context = ask.context(self.features);
         // Only now: a Job's selector is made of its uid and its name.
         keelson_kinds::prepare_for_create(&context, &mut object);
         size::check(&object, None).await?;

@@ -156,7 +156,7 @@ fn with_write<T>(ask: &WriteRequest, others: &Others, f: impl FnOnce(&Write) -> 
             subresource,
             manager,
             time,
-            reset: kind.strategy().reset_fields(&ask.context()),
+            reset: kind.strategy().reset_fields(kind, &ask.subresource),
         },
     };
     Ok(f(&write))

@@ -26,6 +26,7 @@ use commit::Base;
 use keelson_api_common::Warnings;
 use keelson_kinds::stored;
 pub use keelson_kinds::stored::Written;
+use keelson_upstream::Features;
 pub use managed_fields::SERVER;
 pub use patch::{Patch, PatchType};
 pub use update::Updated;
@@ -77,9 +78,10 @@ impl WriteRequest {
     fn conflict(&self, why: &str) -> ApiError {
         ApiError::conflict(&self.resource.group, &self.resource.plural, &self.name, why)
     }
-    fn context(&self) -> keelson_kinds::Context<'_> {
+    fn context(&self, features: Features) -> keelson_kinds::Context<'_> {
         keelson_kinds::Context {
             resource: &self.resource,
+            features,
             subresource: &self.subresource,
             dry_run: self.dry_run,
             warnings: self.warnings.clone(),
@@ -108,6 +110,7 @@ pub struct Current {
 }
 
 pub struct Registry {
+    pub features: Features,
     pub storage: Arc<dyn Storage>,
     catalogue: ArcSwap<Catalogue>,
     sources: Mutex<Sources>,
@@ -134,6 +137,7 @@ pub struct Registry {
 
 impl Registry {
     pub(crate) fn new(
+        features: Features,
         storage: Arc<dyn Storage>,
         allocators: Allocators,
         event_ttl: Duration,
@@ -144,7 +148,6 @@ impl Registry {
         let mut cachers = HashMap::new();
         for kind in keelson_kinds::built_in()
             .iter()
-            .chain(keelson_kinds::optional())
             .filter(|k| k.is_stored() && k.is_stored_version())
         {
             cachers.insert(
@@ -153,13 +156,18 @@ impl Registry {
             );
         }
         let draining = stop.child_token();
+        let sources = Sources {
+            features,
+            ..Sources::default()
+        };
         Arc::new_cyclic(|this| Registry {
+            features,
             this: this.clone(),
             watching: Mutex::new(draining.child_token()),
             draining,
             storage,
-            catalogue: ArcSwap::from_pointee(Catalogue::built_in()),
-            sources: Mutex::default(),
+            catalogue: ArcSwap::from_pointee(sources.catalogue()),
+            sources: Mutex::new(sources),
             served: Notify::new(),
             cachers: Opaque::new(cachers),
             custom: Opaque::new(CustomCaches::new(retention)),

@@ -92,6 +92,9 @@ impl Registry {
         patch: &Patch,
         check: impl Fn(&mut Value) -> Result<(), String>,
     ) -> Result<Updated, ApiError> {
+        if patch.is_apply() {
+            self.refuse_fields_of_other_versions(ask, &patch.tree)?;
+        }
         let mut cached = self.cached(ask);
         for _ in 0..RACE_RETRIES_MAX {
             let current = match self.current_or(ask, cached.take()).await? {
@@ -109,6 +112,23 @@ impl Registry {
             }
         }
         Err(ask.conflict(MODIFIED))
+    }
+
+    /// Fails as an apply does for any unknown field. Its own schema has the fields of all versions.
+    fn refuse_fields_of_other_versions(&self, request: &WriteRequest, applied: &Value) -> Result<(), ApiError> {
+        let kind = &request.resource;
+        let mut disabled = kind
+            .type_id()
+            .into_iter()
+            .flat_map(|id| keelson_kinds::gated::disabled_fields(id, applied, &self.features));
+        let Some(unknown) = disabled.find(|used| !used.field.exists_in(self.features.version())) else {
+            return Ok(());
+        };
+        let message = format!(
+            "failed to create typed patch object ({}/{}; {}/{}, Kind={}): .{}: field not declared in schema",
+            request.namespace, request.name, kind.group, kind.version, kind.kind, unknown.path
+        );
+        Err(ApiError::new(500, "", message))
     }
 
     /// `None` when the race was lost.

@@ -109,9 +109,9 @@ impl Registry {
         }
         managed_fields::after_admission(ask, entries, &mut new);
         keelson_kinds::default(r, &mut new);
-        keelson_kinds::prepare_for_update(&ask.context(), &mut new, old);
+        keelson_kinds::prepare_for_update(&ask.context(self.features), &mut new, old);
         size::check(&new, Some(old)).await?;
-        let context = ask.context();
+        let context = ask.context(self.features);
         if let Some(allocation) = self.allocate(ask, &mut new, Some(old), reservation) {
             allocation.await?;
         }

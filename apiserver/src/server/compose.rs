@@ -26,7 +26,7 @@ pub(super) async fn compose(
     storage: Arc<dyn Storage>,
     stop: &CancellationToken,
 ) -> start::Result<Api> {
-    let metrics = endpoints::component_registry();
+    let metrics = endpoints::component_registry(options.features.version());
     let reloader = Reloader {
         metrics: metrics.clone(),
         stop: stop.clone(),
@@ -34,7 +34,14 @@ pub(super) async fn compose(
     let allocators = Allocators::new(options, storage.clone());
     let storage = encryption::wrap(storage, &options.encryption, &reloader)
         .map_err(|e| failed("set up encryption at rest")(&e))?;
-    let registry = Registry::new(storage, allocators, options.limits.event_ttl, metrics, stop.clone());
+    let registry = Registry::new(
+        options.features,
+        storage,
+        allocators,
+        options.limits.event_ttl,
+        metrics,
+        stop.clone(),
+    );
     let objects = registry.objects();
     let (rbac, repair) = tokio::join!(
         Rbac::start(objects.clone(), stop.clone()),
@@ -70,14 +77,12 @@ pub(super) async fn compose(
     )
     .map_err(|e| failed("set up authorization")(&e))?;
     let plugins = ChainOptions {
+        features: options.features,
         disabled_plugins: access.disabled_plugins.clone(),
         settings: access.admission.clone(),
         toleration_seconds: access.toleration_seconds,
         workers: access.workers.clone(),
     };
-    if access.admission.mutating_policies {
-        registry.serve(|sources| sources.optional = keelson_kinds::optional());
-    }
     let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), &plugins)
         .restricting_workers(objects.clone(), &caches, &plugins)
         .map_err(|e| failed("restrict workers")(&e))?;

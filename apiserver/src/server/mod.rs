@@ -255,6 +255,7 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
         None => None,
     };
     let wanted = bootstrap::Options {
+        version: options.features.version(),
         advertise: options.advertise,
         service_cidrs: options.service_cidrs.clone(),
         client_ca: read(&options.client_ca)?,

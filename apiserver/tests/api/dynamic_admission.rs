@@ -83,7 +83,9 @@ async fn observe(admin: &User, hook: &WebhookServer, step: &Value, patience: &mu
 #[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn webhooks_and_policies_act_as_in_the_stock_server() {
     let ours = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |o| {
-        o.access.admission.mutating_policies = true;
+        o.features.serves_beta_policies = true;
+        let gates = [("MutatingAdmissionPolicy".to_owned(), true)];
+        assert_eq!(o.features.set_gates(&gates.into(), &mut Vec::new()), []);
         o.access.admission.enabled_plugins = OPTIONAL_PLUGINS.split(',').map(str::to_owned).collect();
     })
     .await;

@@ -73,7 +73,7 @@ async fn tables_and_metadata() {
 async fn every_kind_is_listed_and_watched() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    for r in resources::all().iter().filter(|r| r.verbs.contains(&"list")) {
+    for r in resources::served(&Default::default()).filter(|r| r.verbs.contains(&"list")) {
         let root = if r.group.is_empty() {
             "/api".into()
         } else {

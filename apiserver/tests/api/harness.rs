@@ -336,6 +336,7 @@ impl Cluster {
             service_account_keys: vec![at("sa.key")],
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
             service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],
+            features: Default::default(),
             master_lease_ttl: Some(Duration::from_secs(600)),
             node_port_range: (30000, 32767),
             kubelet: streaming::Options {

@@ -95,6 +95,8 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
         let value = &now[key];
         let shown = |value: &Value| setting.without_secrets(value);
         let source = match state.origins.get(key) {
+            // Its flag only chose the first value.
+            Some(_) if key == "kubernetes" && known.is_some() => "the cluster",
             Some(origin) => &*origin.source,
             None if defaults[key] == *value || known.is_none() => "default",
             None if setting.scope == Scope::Cluster => "the cluster",

@@ -1,9 +1,10 @@
-//! `keelson upgrade`: hands this machine, or all machines, over to this binary.
+//! `keelson upgrade`: hands this machine, or all machines, over to this binary, or changes the Kubernetes version.
 
 use super::NameArgs;
 use crate::operations::upgrade;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::Result;
+use keelson_upstream::KubernetesVersion;
 
 #[derive(clap::Args)]
 pub struct UpgradeArgs {
@@ -16,6 +17,9 @@ pub struct UpgradeArgs {
     /// control-plane node
     #[arg(long)]
     all: bool,
+    /// Change the cluster's Kubernetes version, up or down, instead of its binary. Run it on a control-plane node
+    #[arg(long, value_name = "VERSION", conflicts_with = "all")]
+    kubernetes: Option<KubernetesVersion>,
     /// Leave this worker as it is, however old its version is. It can be repeated
     #[arg(long, value_name = "NAME", value_parser = crate::state::config::parsers::parse_name)]
     skip_node: Vec<String>,
@@ -23,7 +27,9 @@ pub struct UpgradeArgs {
 
 pub fn run(args: &UpgradeArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
-    if args.all {
+    if let Some(version) = args.kubernetes {
+        upgrade::kubernetes::change(&layout, version, args.check, &args.skip_node)
+    } else if args.all {
         upgrade::all_machines(&layout, args.check, &args.skip_node)
     } else {
         upgrade::this_machine(&layout, args.check, &args.skip_node)

@@ -144,8 +144,8 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
             members: watch::Sender::new(None),
             store: watch::Sender::new(None),
             kv: Arc::default(),
-            controller_metrics: component_registry(),
-            scheduler_metrics: component_registry(),
+            controller_metrics: component_registry(state.cluster.kubernetes()),
+            scheduler_metrics: component_registry(state.cluster.kubernetes()),
         }
     });
     let node = match &master {
@@ -173,7 +173,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         informers: Arc::default(),
         shared: Arc::default(),
         node_metrics: context::NodeMetrics {
-            proxy: component_registry(),
+            proxy: component_registry(state.cluster.kubernetes()),
             dns: Default::default(),
             ingress: Default::default(),
         },

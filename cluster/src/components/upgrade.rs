@@ -64,7 +64,7 @@ pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
 async fn announce(ctx: &Context) -> Result<()> {
     version::record(&ctx.layout)?;
     let nonce = crate::operations::rollout::command::nonce(&ctx.layout)?;
-    order::announce(&ctx.node_client("keelson"), &ctx.state, &nonce).await?;
+    order::announce(&ctx.node_client("keelson"), &ctx.layout, &ctx.state, &nonce).await?;
     match &ctx.master {
         Some(master) => order::release(&master.admin, &ctx.state.node_name).await,
         None => Ok(()),

@@ -9,6 +9,7 @@ use super::{ClusterSettings, Role, State, comma_separated, overlap};
 use ipnet::IpNet;
 use keelson_process::machine;
 use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_upstream::KubernetesVersion;
 use std::net::IpAddr;
 
 /// How many clusters fit on one machine. Each takes a /16 for pods and one for Services.
@@ -55,6 +56,7 @@ impl Settings {
         let mut cluster = ClusterSettings {
             pod_cidrs,
             service_cidrs,
+            kubernetes_version: Some(self.kubernetes.unwrap_or(KubernetesVersion::DEFAULT)),
             ..ClusterSettings::default()
         };
         // The stored default is off, so that an upgrade stops no traffic.

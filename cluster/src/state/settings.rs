@@ -4,6 +4,7 @@ use super::State;
 use super::config::table::SharedOptions;
 use ipnet::IpNet;
 use keelson_stdx::failure::{Failure, Result};
+use keelson_upstream::KubernetesVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -32,6 +33,9 @@ pub struct ClusterSettings {
     /// The cipher suites of TLS 1.2 on every port. Empty is all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tls_cipher_suites: Vec<String>,
+    /// Read it with [`ClusterSettings::kubernetes`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubernetes_version: Option<KubernetesVersion>,
     #[serde(flatten)]
     pub options: SharedOptions,
 }
@@ -142,6 +146,11 @@ fn node_prefix(net: &IpNet) -> u8 {
 }
 
 impl ClusterSettings {
+    /// Returns the Kubernetes version that the cluster speaks. Releases that had no such setting spoke 1.35.
+    pub fn kubernetes(&self) -> KubernetesVersion {
+        self.kubernetes_version.unwrap_or(KubernetesVersion::V1_35)
+    }
+
     /// The DNS domain of Services.
     pub fn domain(&self) -> &str {
         self.options.cluster_domain.as_deref().unwrap_or("cluster.local")

@@ -3,19 +3,20 @@
 use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
 use crate::unsupported_flags::{Flags, Row};
 
-pub const GATES: &str = "features are as Kubernetes 1.35 has them by default";
-const LOGS: &str = "the log goes unbuffered to standard error; KEELSON_LOG sets the levels of its parts";
-const METRICS: &str = "the set of metrics is fixed";
+pub const COMPATIBILITY: &str = "each kind is stored in one form, which all supported versions read";
+pub const CURVES: &str = "the key exchange groups cannot be chosen";
+pub const LOGS: &str = "the log goes unbuffered to standard error; KEELSON_LOG sets the levels of its parts";
+pub const METRICS: &str = "the set of metrics is fixed";
 const PROFILES: &str = "there are no Go profiles";
 const HTTP2: &str = "the port serves HTTP/1.1, and HTTP/2 with 16 streams";
-const SOCKET: &str = "the port always has SO_REUSEADDR and never SO_REUSEPORT";
+pub const SOCKET: &str = "the port always has SO_REUSEADDR and never SO_REUSEPORT";
 
 pub struct Table;
 
 impl Flags for Table {
     const ROWS: &[Row] = &[
-        ("emulated-version", false, Idle(GATES)),
-        ("min-compatibility-version", false, Idle(GATES)),
+        ("tls-curve-preferences", false, Only(&[""], CURVES)),
+        ("min-compatibility-version", false, Idle(COMPATIBILITY)),
         ("log-flush-frequency", false, Idle(LOGS)),
         ("log-json-info-buffer-size", false, Idle(LOGS)),
         ("log-json-split-stream", true, Idle(LOGS)),

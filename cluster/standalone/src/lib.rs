@@ -8,6 +8,7 @@ mod common_flags;
 pub mod configuration;
 mod controller_manager;
 mod election;
+mod features;
 pub mod fields;
 pub mod flags;
 pub mod kube_proxy;
@@ -16,6 +17,8 @@ mod scheduler;
 pub mod serving;
 mod throttle;
 mod unsupported_flags;
+#[cfg(test)]
+mod upstream_tests;
 
 pub use apiserver::ApiserverArgs;
 pub use controller_manager::ControllerManagerArgs;

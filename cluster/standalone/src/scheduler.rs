@@ -4,14 +4,16 @@ use super::election::ElectionArgs;
 use super::flags;
 use super::serving::{Pages, ServingArgs};
 use super::throttle::Throttled;
+use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use crate::unsupported_flags::Others;
 use clap::Args;
-use keelson_apiserver::endpoints::{GIT_VERSION, component_registry};
+use keelson_apiserver::endpoints::component_registry;
 use keelson_client::net::NetTransport;
 use keelson_client::{Client, Transport};
 use keelson_scheduler::{Options, Resolved};
 use keelson_stdx::duration;
 use keelson_stdx::failure::{Context, Result};
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,18 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 const NAME: &str = "kube-scheduler";
 
-/// The feature gates that concern the scheduler and are on in Kubernetes 1.35.
-const GATES_ON: &str = "ClearingNominatedNodeNameAfterBinding DRAAdminAccess DRAPrioritizedList \
-    DRAResourceClaimDeviceStatus DRASchedulerFilterTimeout DynamicResourceAllocation InPlacePodVerticalScaling \
-    MatchLabelKeysInPodTopologySpread NominatedNodeNameForExpectation OpportunisticBatching PodLevelResources \
-    SchedulerAsyncPreemption SchedulerPopFromBackoffQ SchedulerQueueingHints";
-/// Those that are off.
-const GATES_OFF: &str = "AllAlpha DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource \
-    DRAPartitionableDevices GangScheduling GenericWorkload NodeDeclaredFeatures SchedulerAsyncAPICalls \
-    StorageCapacityScoring TaintTolerationComparisonOperators VolumeLimitScaling";
-
 #[derive(Args)]
-#[command(version = GIT_VERSION, args_override_self = true, allow_negative_numbers = true)]
+#[command(version = KubernetesVersion::DEFAULT.git_version(), args_override_self = true, allow_negative_numbers = true)]
 pub struct SchedulerArgs {
     /// Log verbosity. 4 logs debug messages, and 6 logs trace messages
     #[arg(short, long = "v", default_value_t = 0)]
@@ -60,9 +52,10 @@ pub struct SchedulerArgs {
     /// Time after which an unschedulable pod is tried again, even if nothing has changed
     #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = duration::parse)]
     pod_max_in_unschedulable_pods_duration: Duration,
-    /// Feature gates. Only the defaults of Kubernetes 1.35 are accepted
-    #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = default_gate)]
-    feature_gates: Vec<String>,
+    #[command(flatten)]
+    kubernetes: VersionArgs,
+    #[command(flatten)]
+    gates: GateArgs,
     #[command(flatten, next_help_heading = "Leader election")]
     election: ElectionArgs,
     /// Port that serves the health checks, /metrics and /configz. 0 turns it off
@@ -72,16 +65,6 @@ pub struct SchedulerArgs {
     serving: ServingArgs,
     #[command(flatten)]
     common: Others<super::common_flags::Table>,
-}
-
-fn default_gate(setting: &str) -> Result<String, String> {
-    let (name, value) = setting.trim().split_once('=').unwrap_or((setting, ""));
-    let mut defaults = [(GATES_ON, "true"), (GATES_OFF, "false")].into_iter();
-    match defaults.find(|(gates, _)| gates.split(' ').any(|gate| gate == name)) {
-        None if !setting.is_empty() => Err(format!("unrecognized feature gate: {name}")),
-        Some((_, fixed)) if !value.eq_ignore_ascii_case(fixed) => Err(format!("{name} can only be {fixed}")),
-        _ => Ok(setting.to_owned()),
-    }
 }
 
 /// The page `/configz`, without the private keys of extenders.
@@ -98,31 +81,28 @@ fn configz(mut document: Value) -> Value {
 }
 
 impl SchedulerArgs {
-    /// A sentence for each given flag that has no effect.
-    pub fn warnings(&self) -> &[String] {
-        &self.common.warnings
-    }
-
-    /// What the flags say about scheduling itself.
-    pub fn options(&self) -> Options {
-        Options {
+    /// Returns what the flags say about scheduling itself. `warnings` gets a line for each setting without effect.
+    pub fn options(&self, version: KubernetesVersion, warnings: &mut Vec<String>) -> Result<Options> {
+        warnings.extend_from_slice(&self.common.warnings);
+        Ok(Options {
+            features: self.gates.resolve(version, OnRefusal::Fail, warnings)?,
             config: flags::file(&self.config),
             unschedulable_timeout: self.pod_max_in_unschedulable_pods_duration,
             ..Options::default()
-        }
+        })
     }
 }
 
 pub async fn run(args: SchedulerArgs) -> Result<()> {
-    for warning in &args.common.warnings {
+    let mut warnings = Vec::new();
+    let version = args.kubernetes.resolve(OnRefusal::Warn, &mut warnings)?;
+    let mut options = args.options(version, &mut warnings)?;
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
-    let metrics = component_registry();
-    let mut options = Options {
-        leader_election: args.election.election(NAME)?,
-        metrics: metrics.clone(),
-        ..args.options()
-    };
+    let metrics = component_registry(version);
+    options.leader_election = args.election.election(NAME)?;
+    options.metrics = metrics.clone();
     let Resolved {
         connection,
         mut document,

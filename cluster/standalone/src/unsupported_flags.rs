@@ -56,6 +56,13 @@ impl<T: Flags> FromArgMatches for Others<T> {
             }
             let refused = |why: &str| Error::raw(ErrorKind::InvalidValue, format!("--{name}: {why}\n"));
             match verdict {
+                // An empty value is upstream's default, and asks for nothing.
+                Missing(_)
+                    if matches
+                        .get_many::<String>(name)
+                        .into_iter()
+                        .flatten()
+                        .all(String::is_empty) => {}
                 Missing(why) => return Err(refused(why)),
                 Idle(why) => warnings.push(format!("--{name} has no effect: {why}")),
                 Only(values, why) => {

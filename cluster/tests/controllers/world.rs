@@ -90,6 +90,7 @@ impl World {
             service_account_keys: vec![file("tls.key"), testdata("rsa.key"), testdata("p256.key")],
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
             service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],
+            features: Default::default(),
             master_lease_ttl: Some(Duration::from_secs(15)),
             node_port_range: (30000, 32767),
             kubelet: Default::default(),

@@ -36,13 +36,17 @@ pub async fn find(
     group: &str,
     is_wanted: &(dyn Fn(&Mapping) -> bool + Sync),
 ) -> Result<Option<Mapping>> {
-    let mut built_in = resources::all().iter().filter(|r| r.group == group).map(|r| Mapping {
-        gvr: gvr(r.group, r.version, r.plural),
-        kind: r.kind.into(),
-        namespaced: r.namespaced,
-        has_scale: r.subresource("scale").is_some(),
-        can_watch: r.verbs.contains(&"watch"),
-    });
+    // Only discovery knows whether a resource with a gate is served.
+    let mut built_in = resources::all()
+        .iter()
+        .filter(|r| r.group == group && r.gate.is_none())
+        .map(|r| Mapping {
+            gvr: gvr(r.group, r.version, r.plural),
+            kind: r.kind.into(),
+            namespaced: r.namespaced,
+            has_scale: r.subresource("scale").is_some(),
+            can_watch: r.verbs.contains(&"watch"),
+        });
     if let Some(found) = built_in.find(is_wanted) {
         return Ok(Some(found));
     }

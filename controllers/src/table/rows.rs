@@ -13,7 +13,7 @@ macro_rules! run {
 }
 
 const CLOUD: &str = "a cloud-controller-manager runs it";
-const GATED: &str = "its feature gate is off in Kubernetes 1.35";
+const GATED: &str = "its feature is not built";
 
 /// Every controller that kube-controller-manager knows by name.
 pub static CONTROLLERS: &[Controller] = &[
@@ -55,6 +55,7 @@ pub static CONTROLLERS: &[Controller] = &[
         .starts_with(&["autoscaling/v2/horizontalpodautoscalers"]),
     row("disruption-controller", run!(disruption))
         .old("disruption")
+        .flag("concurrent-disruption-syncs")
         .starts_with(&["policy/v1/poddisruptionbudgets"]),
     // Namespaces and garbage
     row("resourcequota-controller", run!(resourcequota))
@@ -137,6 +138,7 @@ pub static CONTROLLERS: &[Controller] = &[
         .flag("concurrent-ephemeralvolume-syncs"),
     row("resourceclaim-controller", run!(resourceclaim))
         .old("resource-claim-controller")
+        .flag("concurrent-resourceclaim-syncs")
         .account("resource-claim-controller")
         .workers(10)
         .starts_with(&[
@@ -214,6 +216,8 @@ pub static CONTROLLERS: &[Controller] = &[
         .workers(1)
         .off(),
     // Names only
+    row("podgroup-protection-controller", Err(GATED)),
+    row("resourcepoolstatusrequest-controller", Err(GATED)),
     row("service-lb-controller", Err(CLOUD)).old("service"),
     row("node-route-controller", Err(CLOUD)).old("route"),
     row("cloud-node-lifecycle-controller", Err(CLOUD)).old("cloud-node-lifecycle"),

@@ -8,7 +8,6 @@ mod settings;
 mod status;
 
 pub use settings::Registration;
-pub use status::VERSION;
 
 use crate::agent::Agent;
 use crate::cri::RuntimeHealth;

@@ -11,9 +11,6 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeMap;
 
-/// The version whose API this agent speaks; clients compare it with the server's.
-pub const VERSION: &str = "v1.35.4";
-
 fn resources(cpu: String, memory: i64, storage: i64, pods: u32) -> BTreeMap<String, Quantity> {
     [
         ("cpu", cpu),
@@ -80,7 +77,7 @@ pub fn compute(
             container_runtime_version: runtime.to_owned(),
             kernel_version: machine.kernel_version.clone(),
             kube_proxy_version: String::new(),
-            kubelet_version: VERSION.to_owned(),
+            kubelet_version: options.features.version().release().to_owned(),
             machine_id: machine.machine_id.clone(),
             operating_system: "linux".to_owned(),
             os_image: machine.os_image.clone(),

@@ -125,6 +125,7 @@ impl Worker {
         let ip = ips.first().map(String::as_str).unwrap_or_default();
         let agent = self.agent.clone();
         let hooks = hooks::Hooks {
+            version: agent.options.features.version(),
             cri: &agent.cri,
             pod,
             pod_ip: ip,

@@ -6,11 +6,11 @@ use crate::cri::Cri;
 use crate::pod::PodExt;
 use crate::probes::{self, HttpFailure, HttpTarget};
 use k8s_openapi::api::core::v1::{Container, LifecycleHandler, Pod};
+use keelson_upstream::KubernetesVersion;
 use std::time::Duration;
 
 /// A hook without a bound of its own; preStop is bounded by the grace period.
 const HOOK_MAX: Duration = Duration::from_secs(24 * 3600);
-const USER_AGENT: &str = "kube-lifecycle/1.35";
 
 /// Records a warning: the container, if it is about one, the reason and the message.
 pub type Warn<'a> = &'a (dyn Fn(Option<&str>, &str, String) + Sync);
@@ -22,6 +22,7 @@ pub struct Hooks<'a> {
     /// Where HTTP hooks go by default.
     pub pod_ip: &'a str,
     pub warn: Warn<'a>,
+    pub version: KubernetesVersion,
 }
 
 /// Makes Events of a pod's warnings.
@@ -31,7 +32,13 @@ pub fn events<'a>(agent: &'a Agent, pod: &'a Pod) -> impl Fn(Option<&str>, &str,
 
 /// An error says why the hook failed, without any of its output.
 pub async fn run(hooks: &Hooks<'_>, c: &Container, container_id: &str, hook: &LifecycleHandler) -> Result<(), String> {
-    let Hooks { cri, pod, pod_ip, warn } = *hooks;
+    let Hooks {
+        cri,
+        pod,
+        pod_ip,
+        warn,
+        version,
+    } = *hooks;
     if let Some(exec) = &hook.exec {
         let command = exec.command.clone().unwrap_or_default();
         let done = cri.exec_sync(container_id, command, HOOK_MAX).await;
@@ -50,10 +57,7 @@ pub async fn run(hooks: &Hooks<'_>, c: &Container, container_id: &str, hook: &Li
         return Err(format!("command terminated with exit code {}", done.exit_code));
     }
     if let Some(action) = &hook.http_get {
-        let mut target = probes::http_target(c, action, pod_ip)?;
-        if !target.headers.iter().any(|(k, _)| k.eq_ignore_ascii_case("user-agent")) {
-            target.headers.push(("User-Agent".to_owned(), USER_AGENT.to_owned()));
-        }
+        let target = probes::http_target(c, action, pod_ip, format!("kube-lifecycle/{version}"))?;
         return http(warn, target).await;
     }
     if let Some(sleep) = &hook.sleep {

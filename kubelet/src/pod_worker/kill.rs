@@ -97,7 +97,20 @@ async fn kill_with_events(
     turn: &[CancellationToken],
 ) -> bool {
     let (cri, warn) = (&agent.cri, &hooks::events(agent, pod));
-    kill(&Hooks { cri, pod, pod_ip, warn }, c, id, grace, turn).await
+    kill(
+        &Hooks {
+            version: agent.options.features.version(),
+            cri,
+            pod,
+            pod_ip,
+            warn,
+        },
+        c,
+        id,
+        grace,
+        turn,
+    )
+    .await
 }
 
 /// Returns whether the container has ended.

@@ -82,6 +82,8 @@ async fn stop(cri: &Cri, options: &StopAll<'_>, running: &Running, left: Duratio
         }
     };
     let hooks = &Hooks {
+        // The cluster has stopped, and only the user agent of hooks shows this.
+        version: keelson_upstream::KubernetesVersion::DEFAULT,
         cri,
         pod: &running.pod,
         pod_ip: &address(&running.view, options.node_ip),

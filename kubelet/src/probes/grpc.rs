@@ -1,6 +1,5 @@
 //! The standard gRPC health check: SERVING is success.
 use super::Outcome;
-use super::http::USER_AGENT;
 use keelson_grpc::Dialer;
 use keelson_net::client::{Route, authority};
 use keelson_proto::health::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient};
@@ -11,10 +10,10 @@ use tonic::transport::{Channel, Endpoint};
 /// Between attempts to connect.
 const RECONNECT: Duration = Duration::from_secs(1);
 
-pub async fn run(host: &str, port: u16, service: &str, timeout: Duration) -> Outcome {
+pub async fn run(host: &str, port: u16, service: &str, user_agent: String, timeout: Duration) -> Outcome {
     let (address, deadline) = (authority(host, port), tokio::time::Instant::now() + timeout);
     let limit = keelson_stdx::duration::format(timeout);
-    let endpoint = match Endpoint::from_shared(format!("http://{address}")).and_then(|e| e.user_agent(USER_AGENT)) {
+    let endpoint = match Endpoint::from_shared(format!("http://{address}")).and_then(|e| e.user_agent(user_agent)) {
         Ok(endpoint) => endpoint,
         Err(e) => return Outcome::Error(e.to_string()),
     };

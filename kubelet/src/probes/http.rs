@@ -9,10 +9,11 @@ use tokio::time::timeout_at;
 use url::Url;
 
 const REDIRECTS_MAX: usize = 10;
-pub(super) const USER_AGENT: &str = "kube-probe/1.35";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpTarget {
+    /// The user agent, unless the headers name one.
+    pub user_agent: String,
     pub tls: bool,
     pub host: String,
     pub port: u16,
@@ -162,7 +163,7 @@ async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Incoming), Failure
     let mut request = http::Request::get(&t.path).header("Host", host);
     // An empty value removes these two.
     for (name, value) in [
-        ("User-Agent", first("user-agent").unwrap_or(USER_AGENT)),
+        ("User-Agent", first("user-agent").unwrap_or(&t.user_agent)),
         ("Accept", first("accept").map_or("*/*", |_| "")),
     ] {
         if !value.is_empty() {
@@ -212,6 +213,7 @@ mod tests {
             asked
         });
         let target = HttpTarget {
+            user_agent: "kube-probe/1.35".into(),
             tls: false,
             host: "127.0.0.1".into(),
             port,
@@ -292,6 +294,7 @@ mod tests {
         ] {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
             let target = HttpTarget {
+                user_agent: "kube-probe/1.35".into(),
                 tls: true,
                 host: "127.0.0.1".into(),
                 port: listener.local_addr().unwrap().port(),

@@ -217,8 +217,9 @@ async fn attempt(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
             Err(why) => Outcome::Error(why.to_string()),
         };
     }
+    let user_agent = format!("kube-probe/{}", target.agent.options.features.version());
     if let Some(action) = &probe.http_get {
-        return match http_target(&target.container, action, &target.pod_ip) {
+        return match http_target(&target.container, action, &target.pod_ip, user_agent) {
             Ok(t) => http::probe(&t, timeout).await,
             Err(why) => Outcome::Error(why),
         };
@@ -233,7 +234,7 @@ async fn attempt(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
     if let Some(action) = &probe.grpc {
         let service = action.service.as_deref().unwrap_or_default();
         return match u16::try_from(action.port) {
-            Ok(port) => grpc::run(&target.pod_ip, port, service, timeout).await,
+            Ok(port) => grpc::run(&target.pod_ip, port, service, user_agent, timeout).await,
             Err(_) => Outcome::Error(format!("invalid port number: {}", action.port)),
         };
     }
@@ -262,9 +263,15 @@ pub fn port(c: &Container, port: &IntOrString) -> Result<u16, String> {
         .ok_or_else(|| format!("invalid port number: {number}"))
 }
 
-pub fn http_target(c: &Container, action: &HTTPGetAction, pod_ip: &str) -> Result<HttpTarget, String> {
+pub fn http_target(
+    c: &Container,
+    action: &HTTPGetAction,
+    pod_ip: &str,
+    user_agent: String,
+) -> Result<HttpTarget, String> {
     let headers = action.http_headers.iter().flatten();
     Ok(HttpTarget {
+        user_agent,
         tls: action
             .scheme
             .as_deref()

@@ -89,6 +89,7 @@ async fn no_text_adds_a_header_to_a_probe() {
     for text in HOSTILE.into_iter().filter(|text| text.is_ascii()) {
         for (path, name, value) in [(text, "a", "b"), ("", text, "b"), ("", "a", text)] {
             let target = HttpTarget {
+                user_agent: "kube-probe/1.35".into(),
                 tls: false,
                 host: "127.0.0.1".into(),
                 port,

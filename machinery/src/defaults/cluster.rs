@@ -25,6 +25,7 @@ pub(super) fn of(name: &str) -> Option<Defaulter> {
         },
         "api.admissionregistration.v1.Rule" => |o| absent(o, "scope", "*"),
         "api.admissionregistration.v1.ValidatingAdmissionPolicySpec"
+        | "api.admissionregistration.v1.MutatingAdmissionPolicySpec"
         | "api.admissionregistration.v1beta1.MutatingAdmissionPolicySpec" => |o| absent(o, "failurePolicy", "Fail"),
         "api.admissionregistration.v1.MatchResources" | "api.admissionregistration.v1beta1.MatchResources" => {
             match_resources

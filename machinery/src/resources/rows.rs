@@ -1,10 +1,12 @@
 //! The rows themselves. Short names, categories and verbs as each kind's REST storage upstream
 //! (pkg/registry/*/*/storage), storage prefixes as pkg/kubeapiserver/default_storage_factory_builder.go.
 use super::{Resource, Subresource, type_of_row};
+use keelson_upstream::Gate;
 
 type Names = &'static [&'static str];
 
 /// What a row says; the rest of [`Resource`] follows from it.
+#[derive(Clone, Copy)]
 pub(super) struct Row {
     group: &'static str,
     version: &'static str,
@@ -18,6 +20,7 @@ pub(super) struct Row {
     /// None: the plural.
     storage_prefix: Option<&'static str>,
     storage_version: Option<(&'static str, &'static str)>,
+    gate: Option<Gate>,
 }
 
 const ALL_VERBS: Names = &[
@@ -61,6 +64,7 @@ const fn row(group: &'static str, version: &'static str, plural: &'static str, k
         subresources: &[],
         storage_prefix: None,
         storage_version: None,
+        gate: None,
     }
 }
 /// A kind that is only created and answered, never stored.
@@ -68,6 +72,17 @@ const fn review(group: &'static str, plural: &'static str, kind: &'static str) -
     row(group, "v1", plural, kind).verbs(CREATE).stored_at("")
 }
 impl Row {
+    const fn behind(mut self, gate: Gate) -> Row {
+        self.gate = Some(gate);
+        self
+    }
+    /// Returns the row of the version in which this kind is stored.
+    const fn stored_form(mut self) -> Row {
+        if let Some((_, version)) = self.storage_version {
+            self.version = version;
+        }
+        self.with(&[])
+    }
     const fn cluster(mut self) -> Row {
         self.namespaced = false;
         self
@@ -105,6 +120,17 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 const DRA: &str = "resource.k8s.io";
 const STORAGE: &str = "storage.k8s.io";
 const CERTS: &str = "certificates.k8s.io";
+
+/// Upstream 1.37 stores these as v1, and reads both. v1beta1 lets a cluster return to 1.35 without a migration.
+const fn mutating(plural: &'static str, kind: &'static str) -> Row {
+    row(ADMISSION, "v1", plural, kind)
+        .cluster()
+        .in_categories(API_EXTENSIONS)
+        .stored_as(ADMISSION, "v1beta1")
+        .behind(Gate::MutatingAdmissionPolicy)
+}
+const MUTATING_POLICIES: Row = mutating("mutatingadmissionpolicies", "MutatingAdmissionPolicy");
+const MUTATING_BINDINGS: Row = mutating("mutatingadmissionpolicybindings", "MutatingAdmissionPolicyBinding");
 
 pub(super) const ROWS: &[Row] = &[
     row("", "v1", "bindings", "Binding").verbs(CREATE).stored_at(""),
@@ -283,6 +309,10 @@ pub(super) const ROWS: &[Row] = &[
     row(STORAGE, "v1", "volumeattributesclasses", "VolumeAttributesClass")
         .cluster()
         .short(&["vac"]),
+    MUTATING_POLICIES,
+    MUTATING_POLICIES.stored_form(),
+    MUTATING_BINDINGS,
+    MUTATING_BINDINGS.stored_form(),
     row(
         ADMISSION,
         "v1",
@@ -346,25 +376,6 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// Rows whose kind is not in the field table are left out; a test holds that there are none.
-pub(super) const OPTIONAL: &[Row] = &[
-    row(
-        ADMISSION,
-        "v1beta1",
-        "mutatingadmissionpolicies",
-        "MutatingAdmissionPolicy",
-    )
-    .cluster()
-    .in_categories(API_EXTENSIONS),
-    row(
-        ADMISSION,
-        "v1beta1",
-        "mutatingadmissionpolicybindings",
-        "MutatingAdmissionPolicyBinding",
-    )
-    .cluster()
-    .in_categories(API_EXTENSIONS),
-];
-
 pub(super) fn build(rows: &[Row]) -> Vec<Resource> {
     rows.iter()
         .filter_map(|r| {
@@ -384,6 +395,7 @@ pub(super) fn build(rows: &[Row]) -> Vec<Resource> {
                 storage_prefix: r.storage_prefix.unwrap_or(r.plural),
                 storage_version: r.storage_version.unwrap_or((r.group, r.version)),
                 type_id,
+                gate: r.gate,
                 list_kind: String::leak(format!("{}List", r.kind)),
             })
         })

@@ -7,10 +7,14 @@ use crate::limits::PATH_BYTES_MAX;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
 use crate::status::shorten;
 use keelson_stdx::duration;
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Map, Value};
 
-pub(super) fn check(id: TypeId, value: &mut Value) -> Result<Vec<String>, String> {
-    let mut state = State::default();
+pub(super) fn check(id: TypeId, value: &mut Value, version: Option<KubernetesVersion>) -> Result<Vec<String>, String> {
+    let mut state = State {
+        version,
+        ..State::default()
+    };
     let t = schema::get(id);
     match value {
         Value::Null => {}
@@ -29,6 +33,8 @@ pub(super) fn check(id: TypeId, value: &mut Value) -> Result<Vec<String>, String
 
 #[derive(Default)]
 struct State {
+    /// Without it, the fields of all versions are known.
+    version: Option<KubernetesVersion>,
     unknown: Vec<String>,
     /// `spec.containers[0]`, as strict errors name it.
     path: String,
@@ -86,7 +92,8 @@ impl State {
         let (mut unknown, mut forgotten) = (Vec::new(), Vec::new());
         for (name, value) in map.iter_mut() {
             let mut via = Vec::new();
-            let Some(field) = find(t, name, &mut via) else {
+            let is_known = |field: &&Field| self.version.is_none_or(|version| field.exists_in(version));
+            let Some(field) = find(t, name, &mut via).filter(is_known) else {
                 let original = raw_json::original_of(name).and_then(|f| t.field(f));
                 if original.is_some_and(|f| raw_json::is_raw(f.kind)) {
                     // The text of the field beside it.

@@ -108,16 +108,11 @@ impl Store {
             settings: options.settings.clone(),
             metrics: Metrics::new(&dialer.metrics),
         });
-        let optional = if options.settings.mutating_policies {
-            keelson_kinds::optional()
-        } else {
-            &[]
-        };
+        let is_served = |plural: &str| keelson_kinds::served(&options.features).any(|kind| kind.is(GROUP, plural));
         let mut loads = Vec::new();
         for kind in keelson_kinds::built_in()
             .iter()
-            .chain(optional)
-            .filter(|kind| kind.group == GROUP)
+            .filter(|kind| kind.is_stored_version() && is_served(&kind.plural))
         {
             let plugin = kind
                 .kind

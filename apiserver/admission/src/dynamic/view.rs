@@ -43,6 +43,7 @@ impl<'a> View<'a> {
                 Fields::BuiltIn(
                     resources::type_of(group, version, name)
                         .ok_or_else(|| ApiError::internal(format!("no type {name}")))?,
+                    None,
                 )
             }
         };
@@ -76,7 +77,7 @@ impl<'a> View<'a> {
         }
         // The registry completes only the objects that it stores, not a Binding or a TokenRequest.
         let is_action = !r.subresource.is_empty() || !self.kind.is_stored();
-        if let (Operation::Create, Fields::BuiltIn(id), true) = (r.operation, self.fields, is_action) {
+        if let (Operation::Create, Fields::BuiltIn(id, _), true) = (r.operation, self.fields, is_action) {
             defaults::apply_type(id, object.to_mut());
             meta::set(object.to_mut(), "namespace", r.namespace);
         }
@@ -96,7 +97,7 @@ impl<'a> View<'a> {
     fn normalize(&self, object: Cow<'_, Value>) -> Result<Value, String> {
         let mut object = match self.fields {
             Fields::Custom(_) => object.into_owned(),
-            Fields::BuiltIn(id) => {
+            Fields::BuiltIn(id, _) => {
                 let mut raw = Vec::with_capacity(4096);
                 codec::value_to_proto(id, &object, &mut raw).map_err(|e| e.to_string())?;
                 codec::proto_to_value(id, &raw).map_err(|e| e.to_string())?
@@ -119,7 +120,7 @@ impl<'a> View<'a> {
         }
         let mut object = keelson_kinds::decode::check(patched, self.fields, Vec::new(), Validation::Ignore)?.value;
         match self.fields {
-            Fields::BuiltIn(id) if !is_own(self.kind, self.subresource) => defaults::apply_type(id, &mut object),
+            Fields::BuiltIn(id, _) if !is_own(self.kind, self.subresource) => defaults::apply_type(id, &mut object),
             _ => keelson_kinds::default(self.kind, &mut object),
         }
         // Each of many mutations could add as much as one may.
@@ -141,7 +142,7 @@ impl<'a> View<'a> {
 
     pub fn schema(&self) -> Result<SchemaCursor<'a>, ApiError> {
         match self.fields {
-            Fields::BuiltIn(id) => Ok(SchemaCursor::of_type(id)),
+            Fields::BuiltIn(id, _) => Ok(SchemaCursor::of_type(id)),
             Fields::Custom(custom) => custom.schema().map(SchemaCursor::of_resource),
         }
     }

@@ -1,5 +1,7 @@
 //! The default RBAC policy, from its table `policy.txt`.
 use crate::rule::Rule;
+use keelson_upstream::KubernetesVersion;
+use keelson_upstream::facts::Minors;
 use serde_json::{Value, json};
 
 const TABLE: &str = include_str!("policy.txt");
@@ -13,6 +15,14 @@ pub struct Entry {
     /// Empty for cluster-scoped kinds.
     pub namespace: &'static str,
     pub object: Value,
+}
+
+/// What the policy of one version has beyond that of another.
+#[derive(Debug, Default)]
+pub struct Additions {
+    pub objects: Vec<Entry>,
+    /// Roles that both versions have, each with only the further rules.
+    pub rules: Vec<Entry>,
 }
 
 struct Role {
@@ -44,9 +54,17 @@ fn rule(line: &'static str) -> Value {
     rule
 }
 
-fn roles() -> Vec<Role> {
+/// Returns the lines of the table that apply to a version, without their versions.
+fn lines(version: KubernetesVersion) -> impl Iterator<Item = &'static str> {
+    TABLE.lines().filter_map(move |line| match line.split_once(" @") {
+        Some((line, minors)) => Minors::parse(minors)?.contains(version.minor()).then_some(line),
+        None => Some(line),
+    })
+}
+
+fn roles(version: KubernetesVersion) -> Vec<Role> {
     let mut roles: Vec<Role> = Vec::new();
-    for line in TABLE.lines() {
+    for line in lines(version) {
         let mut f = line.split_whitespace();
         let (namespace, name) = match f.next() {
             _ if line.starts_with(' ') => {
@@ -163,17 +181,45 @@ fn binding(line: &'static str) -> Option<Entry> {
 }
 
 /// Every role and binding, roles first.
-pub fn entries() -> Vec<Entry> {
-    roles()
+pub fn entries(version: KubernetesVersion) -> Vec<Entry> {
+    roles(version)
         .iter()
         .map(role_object)
-        .chain(TABLE.lines().filter_map(binding))
+        .chain(lines(version).filter_map(binding))
         .collect()
 }
 
+/// Returns what `version` has and `other` lacks: whole objects, and of the roles of both only the further rules.
+pub fn additions(version: KubernetesVersion, other: KubernetesVersion) -> Additions {
+    let mut additions = Additions::default();
+    if version == other {
+        return additions;
+    }
+    let known = entries(other);
+    for mut entry in entries(version) {
+        let is_same = |old: &&Entry| old.plural == entry.plural && old.object["metadata"] == entry.object["metadata"];
+        let Some(old) = known.iter().find(is_same) else {
+            additions.objects.push(entry);
+            continue;
+        };
+        if let Some(Value::Array(rules)) = entry.object.get_mut("rules") {
+            rules.retain(|rule| !keelson_machinery::tree::items(&old.object["rules"]).contains(rule));
+            if !rules.is_empty() {
+                additions.rules.push(entry);
+            }
+        }
+    }
+    additions
+}
+
+/// Returns whether the administrator has taken a default role or binding over, by upstream's annotation.
+pub fn is_protected(object: &Value) -> bool {
+    object["metadata"]["annotations"]["rbac.authorization.kubernetes.io/autoupdate"] == "false"
+}
+
 /// The rules of one of the default ClusterRoles; none when there is no such role.
-pub fn cluster_role_rules(name: &str) -> Vec<Rule> {
-    roles()
+pub fn cluster_role_rules(version: KubernetesVersion, name: &str) -> Vec<Rule> {
+    roles(version)
         .iter()
         .filter(|r| r.namespace.is_empty() && r.name == name)
         .flat_map(|r| r.rules.iter().map(Rule::from_json))
@@ -185,7 +231,7 @@ mod tests {
     use super::*;
 
     fn find(plural: &str, name: &str) -> Value {
-        let e = entries()
+        let e = entries(KubernetesVersion::OLDEST)
             .into_iter()
             .find(|e| e.plural == plural && e.object["metadata"]["name"] == name);
         e.unwrap().object
@@ -193,7 +239,7 @@ mod tests {
 
     #[test]
     fn every_line_of_the_table_is_read() {
-        for line in TABLE.lines().filter(|l| l.starts_with("  ")) {
+        for line in lines(KubernetesVersion::OLDEST).filter(|l| l.starts_with("  ")) {
             let fields = line.split_whitespace().count();
             assert!((3..=4).contains(&fields), "{line}");
         }
@@ -201,7 +247,7 @@ mod tests {
             .lines()
             .filter(|l| !l.is_empty() && !l.starts_with([' ', '#']))
             .count();
-        assert_eq!(entries().len(), heads);
+        assert_eq!(entries(KubernetesVersion::NEWEST).len(), heads);
         assert!(heads > 130, "{heads}");
     }
 
@@ -237,7 +283,7 @@ mod tests {
         let b = find("clusterrolebindings", "system:controller:job-controller");
         assert_eq!(b["subjects"][0]["namespace"], "kube-system");
         assert_eq!(b["subjects"][0]["name"], "job-controller");
-        assert!(!cluster_role_rules("system:node").is_empty());
-        assert!(cluster_role_rules("nope").is_empty());
+        assert!(!cluster_role_rules(KubernetesVersion::OLDEST, "system:node").is_empty());
+        assert!(cluster_role_rules(KubernetesVersion::OLDEST, "nope").is_empty());
     }
 }

@@ -24,7 +24,9 @@ pub const GROUP: &str = "system:nodes";
 pub const USER_PREFIX: &str = "system:node:";
 pub const LEASE_NAMESPACE: &str = "kube-node-lease";
 
-static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| crate::default_policy::cluster_role_rules("system:node"));
+static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
+    crate::default_policy::cluster_role_rules(keelson_upstream::KubernetesVersion::OLDEST, "system:node")
+});
 
 /// The node that a user is, if it is one. Empty for a node that does not say which.
 pub fn name_of(user: &UserInfo) -> Option<&str> {

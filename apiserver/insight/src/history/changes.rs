@@ -371,7 +371,7 @@ impl<'a> Reader<'a> {
         let entry = &found.entry;
         let trees = stored.map(|bytes| {
             work::step(bytes.len());
-            let mut kinds = keelson_kinds::built_in().iter().chain(keelson_kinds::optional());
+            let mut kinds = keelson_kinds::built_in().iter();
             let tree = match kinds.find(|kind| kind.is(&entry.group, &entry.resource) && kind.is_stored_version()) {
                 Some(kind) if bytes.starts_with(&codec::MAGIC) => stored::decode(kind, &bytes, 0).ok(),
                 _ => codec::parse_tree(&bytes).ok(),

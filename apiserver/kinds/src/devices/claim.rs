@@ -13,20 +13,6 @@ impl Strategy for ResourceClaim {
     fn returns_deleted(&self) -> bool {
         true
     }
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &[
-            "spec.devices.constraints.*.distinctAttribute",
-            "spec.devices.requests.*.exactly.capacity",
-            "spec.devices.requests.*.exactly.tolerations",
-            "spec.devices.requests.*.firstAvailable.*.capacity",
-            "spec.devices.requests.*.firstAvailable.*.tolerations",
-            "status.allocation.devices.results.*.bindingConditions",
-            "status.allocation.devices.results.*.bindingFailureConditions",
-            "status.allocation.devices.results.*.consumedCapacity",
-            "status.allocation.devices.results.*.shareID",
-            "status.devices.*.shareID",
-        ]
-    }
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         standard::prepare_for_update(c, object, old);
         allocation::drop_deallocated(object, old);
@@ -49,15 +35,6 @@ pub struct ResourceClaimTemplate;
 impl Strategy for ResourceClaimTemplate {
     fn returns_deleted(&self) -> bool {
         true
-    }
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &[
-            "spec.spec.devices.constraints.*.distinctAttribute",
-            "spec.spec.devices.requests.*.exactly.capacity",
-            "spec.spec.devices.requests.*.exactly.tolerations",
-            "spec.spec.devices.requests.*.firstAvailable.*.capacity",
-            "spec.spec.devices.requests.*.firstAvailable.*.tolerations",
-        ]
     }
     fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         claims::template_metadata(&root.at("spec").at("metadata"), errors);

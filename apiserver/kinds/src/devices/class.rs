@@ -6,9 +6,6 @@ use crate::{Context, Strategy};
 pub struct DeviceClass;
 
 impl Strategy for DeviceClass {
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &["spec.extendedResourceName"]
-    }
     fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         let spec = root.at("spec");
         selectors(&spec.at("selectors"), errors);

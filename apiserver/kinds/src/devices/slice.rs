@@ -12,22 +12,6 @@ const ONE_PLACE: &str = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, 
 pub struct ResourceSlice;
 
 impl Strategy for ResourceSlice {
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &[
-            "spec.perDeviceNodeSelection",
-            "spec.sharedCounters",
-            "spec.devices.*.allNodes",
-            "spec.devices.*.allowMultipleAllocations",
-            "spec.devices.*.bindingConditions",
-            "spec.devices.*.bindingFailureConditions",
-            "spec.devices.*.bindsToNode",
-            "spec.devices.*.capacity.*.requestPolicy",
-            "spec.devices.*.consumesCounters",
-            "spec.devices.*.nodeName",
-            "spec.devices.*.nodeSelector",
-            "spec.devices.*.taints",
-        ]
-    }
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         names::csi_driver(&spec.at("driver"), e);

@@ -153,7 +153,7 @@ impl Strategy for Job {
 
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);
-        pod::prepare::drop_disabled(object, None, &POD_SPEC);
+        pod::prepare::align_account_names(object, None, &POD_SPEC);
         generate_selector(object);
         // Upstream finds them there whenever it reads a Job. A name that is no label is refused for its own sake.
         let is_label = names::label_value(tree::text(&object["metadata"]["name"])).is_empty();
@@ -165,7 +165,7 @@ impl Strategy for Job {
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         if c.subresource.is_empty() {
-            pod::prepare::drop_disabled(object, Some(old), &POD_SPEC);
+            pod::prepare::align_account_names(object, Some(old), &POD_SPEC);
         }
         standard::prepare_for_update(c, object, old);
     }

@@ -15,6 +15,7 @@ pub use paths::{Target, paths};
 use crate::crd::CustomKind;
 use keelson_machinery::resources::{self, Resource};
 use keelson_machinery::schema::{self, TypeId};
+use keelson_upstream::Features;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -35,18 +36,18 @@ impl Dialect {
 }
 
 const TITLE: &str = "Kubernetes";
-/// The API that is served; kubectl shows it nowhere, tools that generate clients do.
-const VERSION: &str = "v1.35.4";
 
 /// The v3 document of one group version (`api/v1`, `apis/apps/v1`), JSON bytes.
-pub fn v3(group: &str, version: &str) -> Option<Vec<u8>> {
-    let served: Vec<&Resource> = in_group_version(group, version).collect();
+pub fn v3(features: &Features, group: &str, version: &str) -> Option<Vec<u8>> {
+    let served: Vec<&Resource> = resources::served(features)
+        .filter(|resource| resource.group == group && resource.version == version)
+        .collect();
     if served.is_empty() {
         return None;
     }
     let mut types = BTreeSet::new();
     let mut out = Vec::with_capacity(1 << 20);
-    put_head(&mut out, "openapi", "3.0.0");
+    put_head(features, &mut out, "openapi", "3.0.0");
     out.extend_from_slice(b",\"paths\":");
     let each = served
         .iter()
@@ -60,9 +61,9 @@ pub fn v3(group: &str, version: &str) -> Option<Vec<u8>> {
     out.extend_from_slice(b",\"components\":{\"schemas\":");
     put_object(
         &mut out,
-        schemas::closure(types)
+        schemas::closure(features, types)
             .into_iter()
-            .map(|id| schemas::definition(id, Dialect::V3)),
+            .map(|id| schemas::definition(features, id, Dialect::V3)),
     );
     out.extend_from_slice(b",\"securitySchemes\":");
     put_value(&mut out, &json!({"BearerToken": bearer_token()}));
@@ -71,10 +72,10 @@ pub fn v3(group: &str, version: &str) -> Option<Vec<u8>> {
 }
 
 /// The v3 document of the custom kinds of one group version, JSON bytes.
-pub fn custom_v3(kinds: &[&CustomKind]) -> Vec<u8> {
+pub fn custom_v3(features: &Features, kinds: &[&CustomKind]) -> Vec<u8> {
     let mut types = BTreeSet::new();
     let mut out = Vec::new();
-    put_head(&mut out, "openapi", "3.0.0");
+    put_head(features, &mut out, "openapi", "3.0.0");
     out.extend_from_slice(b",\"paths\":");
     let each = kinds
         .iter()
@@ -87,10 +88,10 @@ pub fn custom_v3(kinds: &[&CustomKind]) -> Vec<u8> {
     }));
     out.extend_from_slice(b",\"components\":{\"schemas\":");
     let own = kinds.iter().flat_map(|k| custom::models(k, Dialect::V3));
-    let others = schemas::closure(types).into_iter();
+    let others = schemas::closure(features, types).into_iter();
     put_object(
         &mut out,
-        own.chain(others.map(|id| schemas::definition(id, Dialect::V3))),
+        own.chain(others.map(|id| schemas::definition(features, id, Dialect::V3))),
     );
     out.extend_from_slice(b",\"securitySchemes\":");
     put_value(&mut out, &json!({"BearerToken": bearer_token()}));
@@ -98,28 +99,23 @@ pub fn custom_v3(kinds: &[&CustomKind]) -> Vec<u8> {
     out
 }
 
-/// The v2 document of everything that is built in, JSON bytes.
-pub fn v2() -> Vec<u8> {
-    v2_with(&[], &[])
-}
-
-/// [`v2`] with the served custom kinds, and with what other servers say of theirs.
-pub fn v2_with(custom: &[&CustomKind], others: &[&Part]) -> Vec<u8> {
-    let others = merged(custom, others);
+/// The v2 document of the built-in and the custom kinds, with what other servers say of theirs, as JSON bytes.
+pub fn v2_with(features: &Features, custom: &[&CustomKind], others: &[&Part]) -> Vec<u8> {
+    let others = merged(features, custom, others);
     let mut out = Vec::with_capacity(4 << 20);
-    put_head(&mut out, "swagger", "2.0");
+    put_head(features, &mut out, "swagger", "2.0");
     out.extend_from_slice(b",\"paths\":");
-    let mut types = all_kinds();
+    let mut types = all_kinds(features);
     put_object(
         &mut out,
-        targets(custom)
+        targets(features, custom)
             .flat_map(|t| paths(&t, Dialect::V2, &mut types))
             .chain(others.paths),
     );
     out.extend_from_slice(b",\"definitions\":");
     let own = custom.iter().flat_map(|k| custom::models(k, Dialect::V2));
-    let built_in = schemas::closure(types).into_iter();
-    let own = own.chain(built_in.map(|id| schemas::definition(id, Dialect::V2)));
+    let built_in = schemas::closure(features, types).into_iter();
+    let own = own.chain(built_in.map(|id| schemas::definition(features, id, Dialect::V2)));
     put_object(&mut out, own.chain(others.definitions));
     out.extend_from_slice(b",\"securityDefinitions\":");
     put_value(&mut out, &json!({"BearerToken": bearer_token()}));
@@ -128,23 +124,18 @@ pub fn v2_with(custom: &[&CustomKind], others: &[&Part]) -> Vec<u8> {
 }
 
 /// The v2 document as gnostic's `openapi.v2.Document` protobuf, which kubectl and client-go ask for.
-pub fn v2_proto() -> Vec<u8> {
-    v2_proto_with(&[], &[])
-}
-
-/// [`v2_proto`] with the served custom kinds, and with what other servers say of theirs.
-pub fn v2_proto_with(custom: &[&CustomKind], others: &[&Part]) -> Vec<u8> {
-    let others = merged(custom, others);
-    let mut types = all_kinds();
-    let mut document = gnostic::Document::new(TITLE, VERSION);
-    for (path, item) in targets(custom).flat_map(|t| paths(&t, Dialect::V2, &mut types)) {
+pub fn v2_proto_with(features: &Features, custom: &[&CustomKind], others: &[&Part]) -> Vec<u8> {
+    let others = merged(features, custom, others);
+    let mut types = all_kinds(features);
+    let mut document = gnostic::Document::new(TITLE, features.version().release());
+    for (path, item) in targets(features, custom).flat_map(|t| paths(&t, Dialect::V2, &mut types)) {
         document.path(&path, &item);
     }
     for (name, definition) in custom.iter().flat_map(|k| custom::models(k, Dialect::V2)) {
         document.definition(&name, &definition);
     }
-    for id in schemas::closure(types) {
-        let (name, definition) = schemas::definition(id, Dialect::V2);
+    for id in schemas::closure(features, types) {
+        let (name, definition) = schemas::definition(features, id, Dialect::V2);
         document.definition(&name, &definition);
     }
     for (path, item) in &others.paths {
@@ -156,45 +147,37 @@ pub fn v2_proto_with(custom: &[&CustomKind], others: &[&Part]) -> Vec<u8> {
     document.finish(&bearer_token())
 }
 
-fn merged(custom: &[&CustomKind], others: &[&Part]) -> Part {
+fn merged(features: &Features, custom: &[&CustomKind], others: &[&Part]) -> Part {
     if others.is_empty() {
         return Part::default();
     }
     let models = custom
         .iter()
         .flat_map(|k| [&k.kind, &k.list_kind].map(|name| k.model_name(name)));
-    Part::merge(others, &models.collect())
+    Part::merge(features, others, &models.collect())
 }
 
 /// Built-in and custom kinds.
-fn targets<'a>(custom: &'a [&CustomKind]) -> impl Iterator<Item = Target<'a>> {
-    let built_in = resources::all().iter().map(|r| -> Target<'a> { Target::from(r) });
+fn targets<'a>(features: &Features, custom: &'a [&CustomKind]) -> impl Iterator<Item = Target<'a>> {
+    let built_in = resources::served(features).map(|r| -> Target<'a> { Target::from(r) });
     built_in.chain(custom.iter().map(|k| custom::target(k)))
 }
 
-fn in_group_version(group: &str, version: &str) -> impl Iterator<Item = &'static Resource> {
-    let wanted = (group.to_owned(), version.to_owned());
-    resources::all()
-        .iter()
-        .chain(resources::optional())
-        .filter(move |r| r.group == wanted.0 && r.version == wanted.1)
-}
-
-fn all_kinds() -> BTreeSet<TypeId> {
-    resources::all().iter().map(|r| r.type_id).collect()
+fn all_kinds(features: &Features) -> BTreeSet<TypeId> {
+    resources::served(features).map(|r| r.type_id).collect()
 }
 
 fn bearer_token() -> Value {
     json!({"description": "Bearer Token authentication", "type": "apiKey", "name": "authorization", "in": "header"})
 }
 
-fn put_head(out: &mut Vec<u8>, name: &str, edition: &str) {
+fn put_head(features: &Features, out: &mut Vec<u8>, name: &str, edition: &str) {
     out.push(b'{');
     put_value(out, &Value::String(name.to_owned()));
     out.push(b':');
     put_value(out, &Value::String(edition.to_owned()));
     out.extend_from_slice(b",\"info\":");
-    put_value(out, &json!({"title": TITLE, "version": VERSION}));
+    put_value(out, &json!({"title": TITLE, "version": features.version().release()}));
 }
 fn put_value(out: &mut Vec<u8>, value: &Value) {
     // A tree of values always has a text, and a Vec always takes it.
@@ -211,15 +194,6 @@ fn put_object(out: &mut Vec<u8>, entries: impl Iterator<Item = (String, Value)>)
         put_value(out, &value);
     }
     out.push(b'}');
-}
-
-/// The definition of one type and the names it refers to, for documents that others write (CRDs).
-pub fn definition(id: TypeId, dialect: Dialect) -> (String, Value) {
-    schemas::definition(id, dialect)
-}
-/// These types and all that they refer to.
-pub fn closure(types: impl IntoIterator<Item = TypeId>) -> BTreeSet<TypeId> {
-    schemas::closure(types.into_iter().collect())
 }
 
 #[cfg(test)]
@@ -243,9 +217,12 @@ mod tests {
 
     #[test]
     fn every_reference_is_defined() {
-        for (group, versions) in resources::groups() {
-            for version in *versions {
-                let document: Value = serde_json::from_slice(&v3(group, version).unwrap()).unwrap();
+        for features in keelson_upstream::KubernetesVersion::all().map(Features::new) {
+            for (group, version) in resources::served(&features)
+                .map(|r| (r.group, r.version))
+                .collect::<BTreeSet<_>>()
+            {
+                let document: Value = serde_json::from_slice(&v3(&features, group, version).unwrap()).unwrap();
                 let mut found = BTreeSet::new();
                 references(&document, &mut found);
                 for name in found {
@@ -256,18 +233,18 @@ mod tests {
                 }
             }
         }
-        let document: Value = serde_json::from_slice(&v2()).unwrap();
+        let document: Value = serde_json::from_slice(&v2_with(&Features::default(), &[], &[])).unwrap();
         let mut found = BTreeSet::new();
         references(&document, &mut found);
         for name in found {
             assert!(document["definitions"].get(&name).is_some(), "v2: {name}");
         }
-        assert!(v3("nope", "v1").is_none());
+        assert!(v3(&Features::default(), "nope", "v1").is_none());
     }
 
     #[test]
     fn what_clients_look_for() {
-        let document: Value = serde_json::from_slice(&v3("apps", "v1").unwrap()).unwrap();
+        let document: Value = serde_json::from_slice(&v3(&Features::default(), "apps", "v1").unwrap()).unwrap();
         let patch = &document["paths"]["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"]["patch"];
         assert_eq!(patch["x-kubernetes-action"], "patch");
         assert_eq!(
@@ -317,8 +294,8 @@ mod tests {
 
     #[test]
     fn the_protobuf_document_holds_what_the_text_holds() {
-        let text: Value = serde_json::from_slice(&v2()).unwrap();
-        let (paths, definitions) = gnostic::count(&v2_proto()).unwrap();
+        let text: Value = serde_json::from_slice(&v2_with(&Features::default(), &[], &[])).unwrap();
+        let (paths, definitions) = gnostic::count(&v2_proto_with(&Features::default(), &[], &[])).unwrap();
         assert_eq!(paths, text["paths"].as_object().unwrap().len());
         assert_eq!(definitions, text["definitions"].as_object().unwrap().len());
     }

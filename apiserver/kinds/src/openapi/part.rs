@@ -2,6 +2,7 @@
 
 use super::{Dialect, schemas};
 use keelson_machinery::schema;
+use keelson_upstream::Features;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,19 +47,20 @@ impl Part {
 
     /// All of them as one, beside our own document, which has also the definitions `taken`. A definition that others have
     /// under the same name gets another, unless it is the same.
-    pub(super) fn merge(parts: &[&Part], taken: &BTreeSet<String>) -> Part {
+    pub(super) fn merge(features: &Features, parts: &[&Part], taken: &BTreeSet<String>) -> Part {
         let mut merged = Part::default();
         for part in parts {
             let mut names: BTreeMap<&str, String> = BTreeMap::new();
             for (name, definition) in &part.definitions {
-                let is_free =
-                    |candidate: &str| !merged.has(candidate, taken) && !part.definitions.contains_key(candidate);
-                if !merged.has(name, taken) || merged.is_same(name, definition) {
+                let is_free = |candidate: &str| {
+                    !merged.has(features, candidate, taken) && !part.definitions.contains_key(candidate)
+                };
+                if !merged.has(features, name, taken) || merged.is_same(features, name, definition) {
                     continue;
                 }
                 let mut edition = 2;
                 let mut new = format!("{name}_v{edition}");
-                while !merged.is_same(&new, definition) && !is_free(&new) {
+                while !merged.is_same(features, &new, definition) && !is_free(&new) {
                     edition += 1;
                     new = format!("{name}_v{edition}");
                 }
@@ -75,7 +77,7 @@ impl Part {
             let mut definitions = Vec::new();
             for (name, definition) in &part.definitions {
                 let name = names.get(name.as_str()).unwrap_or(name);
-                if !merged.has(name, taken) {
+                if !merged.has(features, name, taken) {
                     definitions.push((name.clone(), renamed(definition)));
                 }
             }
@@ -87,18 +89,20 @@ impl Part {
         merged
     }
 
-    fn has(&self, name: &str, taken: &BTreeSet<String>) -> bool {
-        self.definitions.contains_key(name) || taken.contains(name) || schema::by_name(name).is_some()
+    fn has(&self, features: &Features, name: &str, taken: &BTreeSet<String>) -> bool {
+        self.definitions.contains_key(name)
+            || taken.contains(name)
+            || schema::by_name(name).is_some_and(|id| schema::get(id).exists_in(features.version()))
     }
 
     /// Whether there is this very definition under the name.
-    fn is_same(&self, name: &str, definition: &Value) -> bool {
+    fn is_same(&self, features: &Features, name: &str, definition: &Value) -> bool {
         let plain = |value: &Value| {
             let mut value = value.clone();
             value.as_object_mut().and_then(|v| v.remove(KINDS));
             value
         };
-        let own = || schema::by_name(name).map(|id| schemas::definition(id, Dialect::V2).1);
+        let own = || schema::by_name(name).map(|id| schemas::definition(features, id, Dialect::V2).1);
         let there = self.definitions.get(name).cloned().or_else(own);
         there.is_some_and(|there| plain(&there) == plain(definition))
     }
@@ -158,17 +162,17 @@ mod tests {
 
     #[test]
     fn definitions_that_clash_get_other_names() {
-        let own = schemas::definition(schema::by_name(META).unwrap(), Dialect::V2).1;
+        let own = schemas::definition(&Features::default(), schema::by_name(META).unwrap(), Dialect::V2).1;
         let (same, other) = (part("a", own), part("b", json!({"description": "older"})));
         assert_eq!(same.paths["/apis/a/v1/things"]["parameters"][0]["name"], "pretty");
-        let merged = Part::merge(&[&same, &other], &BTreeSet::new());
+        let merged = Part::merge(&Features::default(), &[&same, &other], &BTreeSet::new());
         let names: Vec<&str> = merged.definitions.keys().map(String::as_str).collect();
         let renamed = format!("{META}_v2");
         // The second Thing says the same as the first.
         assert_eq!(names, ["Thing", &renamed]);
         assert_eq!(merged.paths.len(), 2);
         let taken = BTreeSet::from(["Thing".to_owned()]);
-        let merged = Part::merge(&[&other], &taken);
+        let merged = Part::merge(&Features::default(), &[&other], &taken);
         assert_eq!(
             merged.definitions["Thing_v2"]["properties"]["meta"]["$ref"],
             format!("#/definitions/{renamed}")

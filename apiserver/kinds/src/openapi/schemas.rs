@@ -2,6 +2,7 @@
 use super::Dialect;
 use keelson_machinery::resources;
 use keelson_machinery::schema::{self, API_VERSION_DOC, Field, KIND_DOC, Kind, ListType, Shape, TypeId};
+use keelson_upstream::{Features, Gate};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::LazyLock;
@@ -29,15 +30,20 @@ fn target(kind: Kind) -> Option<&'static str> {
     })
 }
 
+fn fields(features: &Features, id: TypeId) -> impl Iterator<Item = &'static Field> {
+    let all = schema::get(id).flat_fields().into_iter();
+    all.filter(|field| field.exists_in(features.version()))
+}
+
 /// These types and all that they refer to.
-pub(super) fn closure(types: BTreeSet<TypeId>) -> BTreeSet<TypeId> {
+pub(super) fn closure(features: &Features, types: BTreeSet<TypeId>) -> BTreeSet<TypeId> {
     let mut todo: Vec<TypeId> = types.iter().copied().collect();
     let mut all = types;
     while let Some(id) = todo.pop() {
         if special(schema::get(id).name, Dialect::V3).is_some() {
             continue;
         }
-        for field in schema::get(id).flat_fields() {
+        for field in fields(features, id) {
             if let Some(id) = target(field.kind).and_then(schema::by_name)
                 && all.insert(id)
             {
@@ -78,17 +84,13 @@ static KINDS: LazyLock<HashMap<TypeId, Vec<Value>>> = LazyLock::new(|| {
             }
         }
     };
-    for r in resources::all().iter().chain(resources::optional()) {
+    for r in resources::all() {
+        add(r.group, r.version, "DeleteOptions");
+        add(r.group, r.version, "WatchEvent");
         add(r.group, r.version, r.kind);
         add(r.group, r.version, r.list_kind);
         for s in r.subresources {
             add(s.kind.0, s.kind.1, s.kind.2);
-        }
-    }
-    for (group, versions) in resources::groups() {
-        for version in *versions {
-            add(group, version, "DeleteOptions");
-            add(group, version, "WatchEvent");
         }
     }
     for kind in ["Status", "APIGroup", "APIGroupList", "APIResourceList", "APIVersions"] {
@@ -97,7 +99,7 @@ static KINDS: LazyLock<HashMap<TypeId, Vec<Value>>> = LazyLock::new(|| {
     kinds
 });
 
-pub(super) fn definition(id: TypeId, dialect: Dialect) -> (String, Value) {
+pub(super) fn definition(features: &Features, id: TypeId, dialect: Dialect) -> (String, Value) {
     let t = schema::get(id);
     let mut out = Map::new();
     if !t.doc.is_empty() {
@@ -117,9 +119,9 @@ pub(super) fn definition(id: TypeId, dialect: Dialect) -> (String, Value) {
         properties.insert("kind".into(), json!({"description": KIND_DOC, "type": "string"}));
     }
     let mut required = Vec::new();
-    for field in t.flat_fields() {
-        properties.insert(field.json.to_owned(), property(field, dialect));
-        if field.required {
+    for field in fields(features, id) {
+        properties.insert(field.json.to_owned(), property(features, field, dialect));
+        if field.documentation(features.version()).required {
             required.push(Value::from(field.json));
         }
     }
@@ -133,12 +135,27 @@ pub(super) fn definition(id: TypeId, dialect: Dialect) -> (String, Value) {
         out.insert("x-kubernetes-map-type".into(), "atomic".into());
     }
     if let Some(kinds) = KINDS.get(&id) {
-        out.insert("x-kubernetes-group-version-kind".into(), Value::Array(kinds.clone()));
+        let is_served = |kind: &&Value| {
+            resources::served(features)
+                .any(|resource| kind["group"] == resource.group && kind["version"] == resource.version)
+        };
+        out.insert(
+            "x-kubernetes-group-version-kind".into(),
+            kinds.iter().filter(is_served).cloned().collect(),
+        );
     }
     (t.name.to_owned(), Value::Object(out))
 }
 
-fn property(field: &Field, dialect: Dialect) -> Value {
+fn property(features: &Features, field: &Field, dialect: Dialect) -> Value {
+    let documentation = field.documentation(features.version());
+    let element = |field, dialect, zero| {
+        let mut schema = element(field, dialect, zero);
+        if features.has(Gate::OpenAPIEnums) && !documentation.enum_values.is_empty() {
+            schema.insert("enum".into(), json!(documentation.enum_values));
+        }
+        schema
+    };
     let mut out = Map::new();
     match field.shape {
         Shape::Single => out = element(field, dialect, !field.pointer),
@@ -162,8 +179,8 @@ fn property(field: &Field, dialect: Dialect) -> Value {
     {
         out.insert("default".into(), value);
     }
-    if !field.doc.is_empty() {
-        out.insert("description".into(), field.doc.into());
+    if !documentation.description.is_empty() {
+        out.insert("description".into(), documentation.description.into());
     }
     if dialect == Dialect::V3
         && out.len() > 1

@@ -54,17 +54,6 @@ fn validate(root: &Field, e: &mut Errors) {
 }
 
 impl Strategy for Pod {
-    /// Those of the spec, which templates have too, are in [`prepare`].
-    fn disabled_fields(&self) -> &'static [&'static str] {
-        &[
-            "status.allocatedResources",
-            "status.extendedResourceClaimStatus",
-            "status.resources",
-            "status.containerStatuses.*.allocatedResourcesStatus",
-            "status.ephemeralContainerStatuses.*.allocatedResourcesStatus",
-            "status.initContainerStatuses.*.allocatedResourcesStatus",
-        ]
-    }
     fn returns_deleted(&self) -> bool {
         true
     }
@@ -92,7 +81,7 @@ impl Strategy for Pod {
         }
         if c.subresource != "status" {
             prepare::grace_period(object);
-            prepare::drop_disabled(object, Some(old), &["spec"]);
+            prepare::align_account_names(object, Some(old), &["spec"]);
             standard::set_generation(c.resource, object, old);
         }
     }

@@ -1,5 +1,4 @@
-//! What the server itself writes into new pods (upstream: podStrategy.PrepareForCreate, DropDisabledPodFields).
-use super::super::disabled;
+//! What the server itself writes into new pods (upstream: podStrategy.PrepareForCreate).
 use super::annotations::APP_ARMOR;
 use super::names;
 use keelson_machinery::limits::MAPS_MAX;
@@ -7,16 +6,6 @@ use keelson_machinery::tree::{self, items, text};
 use keelson_pods::Qos;
 use serde_json::{Value, json};
 use std::collections::HashMap;
-
-/// Fields of pods' specs that belong to features which this version ships disabled; `*` is every item of a list.
-const DISABLED: [&str; 6] = [
-    "workloadRef",
-    "containers.*.lifecycle.stopSignal",
-    "initContainers.*.lifecycle.stopSignal",
-    "ephemeralContainers.*.lifecycle.stopSignal",
-    "volumes.*.projected.sources.*.clusterTrustBundle",
-    "volumes.*.projected.sources.*.podCertificate",
-];
 
 const LABEL_VALUE_BYTES_MAX: usize = 63;
 
@@ -33,7 +22,7 @@ pub fn create(object: &mut Value) {
     if let Some(o) = object.as_object_mut() {
         o.insert("status".into(), status);
     }
-    drop_disabled(object, None, &["spec"]);
+    align_account_names(object, None, &["spec"]);
     merge_label_keys(object);
     app_armor(object);
 }
@@ -62,9 +51,8 @@ pub fn grace_period(object: &mut Value) {
     }
 }
 
-/// Removes the fields of disabled features from the pod spec at `at`, unless the object had them before: what is
-/// accepted has an effect.
-pub fn drop_disabled(object: &mut Value, old: Option<&Value>, at: &[&str]) {
+/// Gives both names of the ServiceAccount in the pod spec at `at` the same value.
+pub fn align_account_names(object: &mut Value, old: Option<&Value>, at: &[&str]) {
     let before = old.map(|old| at.iter().fold(old, |v, key| &v[*key]));
     let mut spec = Some(object);
     for key in at {
@@ -72,7 +60,6 @@ pub fn drop_disabled(object: &mut Value, old: Option<&Value>, at: &[&str]) {
     }
     let Some(spec) = spec else { return };
     one_account(spec, before);
-    disabled::drop_fields(spec, before, &DISABLED);
 }
 
 /// Schedulers read only selectors: what `matchLabelKeys` and `mismatchLabelKeys` name is added to them.

@@ -5,6 +5,7 @@ use serde_json::json;
 
 fn context(subresource: &'static str) -> Context<'static> {
     Context {
+        features: Default::default(),
         resource: super::super::find("", "v1", "pods").unwrap(),
         subresource,
         dry_run: false,

@@ -49,12 +49,12 @@ pub fn prepare_for_create(c: &Context<'_>, object: &mut Value) {
 }
 
 /// What each kind throws away of a write (upstream: `GetResetFields` of the strategies).
-pub fn reset_fields(c: &Context<'_>) -> Reset<'static> {
+pub fn reset_fields(kind: &Kind, subresource: &str) -> Reset<'static> {
     const STATUS: Reset<'static> = Reset::Fields(&[&["status"]]);
     const SPEC: Reset<'static> = Reset::Fields(&[&["spec"]]);
     const ALL_BUT_STATUS: Reset<'static> = Reset::Fields(&[&["metadata"], &["spec"]]);
-    let r = c.resource;
-    match (c.subresource, &*r.group, &*r.plural) {
+    let r = kind;
+    match (subresource, &*r.group, &*r.plural) {
         ("", "certificates.k8s.io", _) => Reset::Fields(&[&["spec"], &["status"]]),
         ("", ..) if has_status(r) => STATUS,
         ("status", "apps", "deployments") => Reset::Fields(&[&["spec"], &["metadata", "labels"]]),
@@ -88,7 +88,7 @@ pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
 
 /// Most kinds take metadata with their status: kubelets and network plugins annotate nodes in this way.
 fn prepare_for_status_update(c: &Context<'_>, object: &mut Value, old: &Value) {
-    match reset_fields(c) {
+    match reset_fields(c.resource, c.subresource) {
         Reset::Fields(paths) if paths.iter().all(|path| *path != ["metadata"]) => {
             tree::keep(object, old, "spec");
             tree::keep_in(object, old, "metadata", "generation");

@@ -24,12 +24,12 @@ const POD_SPEC: [&str; 3] = ["spec", "template", "spec"];
 /// Keeps of the template's fields those that have an effect.
 fn prepare_for_create(c: &Context<'_>, object: &mut Value) {
     standard::prepare_for_create(c, object);
-    pod::prepare::drop_disabled(object, None, &POD_SPEC);
+    pod::prepare::align_account_names(object, None, &POD_SPEC);
 }
 
 fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
     if c.subresource.is_empty() {
-        pod::prepare::drop_disabled(object, Some(old), &POD_SPEC);
+        pod::prepare::align_account_names(object, Some(old), &POD_SPEC);
     }
     standard::prepare_for_update(c, object, old);
 }

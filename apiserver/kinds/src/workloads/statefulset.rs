@@ -27,15 +27,6 @@ const COUNTS: [&str; 7] = [
 
 pub struct StatefulSet;
 
-/// `maxUnavailable` belongs to a feature that is disabled.
-fn drop_disabled(object: &mut Value, old: Option<&Value>) {
-    let path = "/spec/updateStrategy/rollingUpdate";
-    let had = old.is_some_and(|old| old.pointer(path).is_some_and(|r| !r["maxUnavailable"].is_null()));
-    if let (false, Some(rolling)) = (had, object.pointer_mut(path).and_then(Value::as_object_mut)) {
-        rolling.remove("maxUnavailable");
-    }
-}
-
 /// A stored claim template is read back with its kind. An update that leaves the kind out would seem to change the
 /// templates, which is forbidden.
 fn set_kind_of_claims(object: &mut Value) {
@@ -52,14 +43,10 @@ impl Strategy for StatefulSet {
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         super::prepare_for_create(c, object);
         set_kind_of_claims(object);
-        drop_disabled(object, None);
     }
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         set_kind_of_claims(object);
-        if c.subresource.is_empty() {
-            drop_disabled(object, Some(old));
-        }
         super::prepare_for_update(c, object, old);
     }
 

@@ -89,7 +89,10 @@ impl<'a> Generator<'a> {
         let ty = schema::get(id);
         // The rest of metadata is the same for every kind, and hand-written cases cover it.
         let varied = ["name", "labels", "annotations", "finalizers"];
-        let fields = ty.flat_fields().into_iter();
+        let fields = ty
+            .flat_fields()
+            .into_iter()
+            .filter(|field| field.exists_in(keelson_upstream::KubernetesVersion::DEFAULT));
         let fields = fields.filter(|f| match self.extremes_of {
             Some(_) => ty.short_name() != "ObjectMeta" || f.json != "name",
             None => ty.short_name() != "ObjectMeta" || varied.contains(&f.json),

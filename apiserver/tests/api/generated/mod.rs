@@ -149,9 +149,8 @@ async fn generated_objects_get_the_answers_of_upstream() {
         }
     }
     assert!(wrong.is_empty(), "{} of {count}\n{}", wrong.len(), wrong.join("\n"));
-    let mut stored = keelson_kinds::built_in()
-        .iter()
-        .filter(|k| k.is_stored() && k.version == "v1");
+    let features = Default::default();
+    let mut stored = keelson_kinds::served(&features).filter(|k| k.is_stored() && k.version == "v1");
     let missed = stored.find(|kind| !seen.contains(&kind.id));
     assert_eq!(missed.map(|kind| &kind.kind), None, "a kind has no object in cases/");
     assert!(

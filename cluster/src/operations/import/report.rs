@@ -60,6 +60,8 @@ pub struct ImportReport {
     pub advice: BTreeMap<&'static str, BTreeSet<String>>,
     /// The pod ranges of each Node.
     pub nodes: BTreeMap<String, Vec<IpNet>>,
+    /// The newest minor version of Kubernetes that a Node reports. The control plane is at least as new.
+    pub kubernetes_minor: Option<u8>,
     pub node_addresses: BTreeSet<String>,
     pub role_label_value: Option<String>,
     pub service_cidrs: Vec<IpNet>,
@@ -178,6 +180,8 @@ impl ImportReport {
     }
 
     fn node(&mut self, node: &mut Value) {
+        let minor = text(&node["status"]["nodeInfo"]["kubeletVersion"]).split('.').nth(1);
+        self.kubernetes_minor = self.kubernetes_minor.max(minor.and_then(|minor| minor.parse().ok()));
         self.nodes
             .insert(meta::name(node).into(), ranges(&node["spec"]["podCIDRs"]));
         self.node_addresses.extend(

@@ -21,6 +21,7 @@ pub fn print(report: &mut ImportReport, keys: &ImportedKeys, settings: &Settings
         keys.dir.display()
     );
     for (key, value) in [
+        ("kubernetes", settings.kubernetes.map(String::from).unwrap_or_default()),
         (
             "cluster-cidr",
             comma_separated(settings.cluster_cidr.as_deref().unwrap_or_default()),

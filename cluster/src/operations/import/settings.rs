@@ -8,10 +8,15 @@ use crate::state::{State, nth, overlap};
 use ipnet::IpNet;
 use keelson_machinery::tree::text;
 use keelson_stdx::failure::{Failure, Result};
+use keelson_upstream::KubernetesVersion;
 
 /// Returns the user's settings, completed with those of the old cluster.
 pub fn completed(given: &Settings, report: &ImportReport, keys: &ImportedKeys) -> Result<Settings> {
     let mut settings = given.clone();
+    let of_source = report
+        .kubernetes_minor
+        .map_or(KubernetesVersion::DEFAULT, KubernetesVersion::nearest);
+    settings.kubernetes.get_or_insert(of_source);
     let of_kubeadm = |key: &str| {
         text(&report.kubeadm[key])
             .split(',')

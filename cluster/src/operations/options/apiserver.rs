@@ -37,6 +37,7 @@ fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
         ["apiserver", "apiserver-kubelet-client", FRONT_PROXY_CLIENT].map(|name| keys.pair(name));
     let path = |path: PathBuf| path.display().to_string();
     vec![
+        ("emulated-version", state.cluster.kubernetes().to_string()),
         ("data-dir", path(layout.store())),
         ("bind-address", state.bound_ip().unwrap_or(state.any_ip()).to_string()),
         ("secure-port", state.api_port.to_string()),
@@ -117,8 +118,8 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
         cluster.domain()
     ));
     let args: ApiserverArgs = arguments::from_line(line).context(|| "--kube-apiserver-arg")?;
-    let warnings = args.unsupported.warnings.clone();
-    let (mut options, _) = args.options()?;
+    let mut warnings = Vec::new();
+    let (mut options, _) = args.options(&mut warnings)?;
     let has = |mode| options.access.authorization.contains(&mode);
     if !(has(Mode::AlwaysAllow) || (has(Mode::Node) && has(Mode::Rbac))) {
         return Err(Failure::new(

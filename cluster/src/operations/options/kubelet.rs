@@ -8,10 +8,11 @@ use keelson_kubelet::{CredentialProvider, Eviction, Options};
 use keelson_standalone::configuration::invalid;
 use keelson_standalone::kubelet::{KubeletArgs, label, options, taint};
 use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_upstream::Features;
 use std::path::Path;
 
 /// The fields that the user may set, by the start of their path.
-const TUNABLE: [&str; 27] = [
+const TUNABLE: &[&str] = &[
     "clusterDNS",
     "nodeLeaseDurationSeconds",
     "nodeStatus",
@@ -24,6 +25,7 @@ const TUNABLE: [&str; 27] = [
     "crashLoopBackOff.",
     "eviction",
     "failSwapOn",
+    "featureGates",
     "fileCheckFrequency",
     "imageGC",
     "imageMaximumGCAge",
@@ -44,12 +46,13 @@ const TUNABLE: [&str; 27] = [
 /// The flags that the user may set, by the start of their name.
 const FLAGS: &str = "allowed-unsafe-sysctls cloud-provider cluster-dns config container-log-max eviction fail-swap-on \
     file-check-frequency image-gc kube-reserved max-pods minimum-image-ttl node-labels node-status pod-max-pids pods-per-core \
-    provider-id register-with-taints resolv-conf seccomp-default sync-frequency system-reserved";
+    provider-id register-with-taints resolv-conf seccomp-default sync-frequency system-reserved feature-gates";
 
 /// Returns the kubelet's options, and warnings about fields without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
     let endpoint = layout.containerd_socket().display().to_string();
     let mut options = Options::new(&state.node_name, state.node_ip(), endpoint);
+    options.features = Features::new(state.cluster.kubernetes());
     options.eviction = Eviction::for_shared_machine();
     options.serving.tls = state.cluster.tls_policy()?;
     options.credential_providers = credential_providers(state)?;

@@ -6,7 +6,7 @@ use keelson_standalone::kube_proxy::{KubeProxyArgs, kernel};
 use keelson_stdx::failure::{Context as _, Result};
 
 const FLAGS: &str = "conntrack healthz-bind-address iptables-localhost-nodeports iptables-masquerade-bit masquerade-all \
-    metrics-bind-address nodeport-addresses";
+    metrics-bind-address nodeport-addresses feature-gates";
 
 /// The options that `--kube-proxy-arg` changes.
 pub struct Tuning {
@@ -23,7 +23,9 @@ impl Tuning {
         }
         let args: KubeProxyArgs =
             crate::state::config::arguments::read("kube-proxy-arg", &state.node.kube_proxy_arg, FLAGS, notes)?;
-        let (config, options) = args.resolve().context(|| "--kube-proxy-arg")?;
+        let (config, options) = args
+            .resolve(state.cluster.kubernetes())
+            .context(|| "--kube-proxy-arg")?;
         let kernel = kernel::Settings::new(&config, false, kernel::cores())?;
         notes.extend(config.warnings);
         Ok(Some(Tuning {

@@ -12,8 +12,9 @@ pub fn options(state: &State, notes: &mut Vec<String>) -> Result<keelson_schedul
         "config feature-gates pod-max",
         notes,
     )?;
-    notes.extend_from_slice(args.warnings());
-    let options = args.options();
+    let options = args
+        .options(state.cluster.kubernetes(), notes)
+        .context(|| "--kube-scheduler-arg")?;
     if options.config.is_some()
         && options.resolve().context(|| "--kube-scheduler-arg")?.document["leaderElection"]["leaderElect"] == true
     {

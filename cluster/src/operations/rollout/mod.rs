@@ -180,7 +180,7 @@ impl Rollout {
     }
 
     /// Repeats a request while this node's API server restarts.
-    async fn with_retries<T>(&self, request: impl AsyncFn(Client) -> Result<T>) -> Result<T> {
+    pub async fn with_retries<T>(&self, request: impl AsyncFn(Client) -> Result<T>) -> Result<T> {
         let began = Instant::now();
         loop {
             match request(self.client()?).await {

@@ -17,7 +17,29 @@ pub fn state(known: Option<&State>, config: &Config, is_service: bool) -> Result
         Some(known) => known.with_settings(settings)?,
         None => State::choose(settings)?,
     };
+    check_kubernetes_version(&state, config, is_service)?;
     complete(state, config, is_service)
+}
+
+/// Refuses a typed `--kubernetes` that the cluster does not have. A file or a service may still name the version with which
+/// the cluster was created, and must keep starting it.
+fn check_kubernetes_version(state: &State, config: &Config, is_service: bool) -> Result<()> {
+    let current = state.cluster.kubernetes();
+    let Some(wanted) = config.settings.kubernetes.filter(|wanted| *wanted != current) else {
+        return Ok(());
+    };
+    let remedy = format!(
+        "this cluster speaks {current}; to change that, run `keelson upgrade --kubernetes {wanted}` on a control-plane node"
+    );
+    let is_in_file = config
+        .origins
+        .get("kubernetes")
+        .is_some_and(|origin| origin.in_files.is_some());
+    if !is_in_file && !is_service {
+        return Err(Failure::new(format!("--kubernetes {wanted}: {remedy}")));
+    }
+    keelson_print::println!("  the setting kubernetes has no effect: {remedy}");
+    Ok(())
 }
 
 /// Adds the settings of a control-plane node, which a worker refuses, and records where all settings came from.

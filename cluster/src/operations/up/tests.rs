@@ -68,6 +68,7 @@ fn sample(setting: &Setting) -> (&'static str, Effect) {
         "node-ip" => return ("192.0.2.9", Effect::Refused("--node-ip 192.0.2.9: use an address")),
         "node-interface" => return ("no-such-link", Effect::Refused("--node-interface no-such-link")),
         "tunnel" => return ("true", Effect::Refused("--tunnel: masters must")),
+        "kubernetes" => return ("1.35", Effect::Elsewhere),
         "role" => "worker",
         "api-port" | "etcd-port" | "kubelet-port" | "snapshot-retention" | "etcd-s3-retention" => "7",
         "selinux"
@@ -222,6 +223,24 @@ fn every_row_is_parsed_alike_from_flag_and_file_on_a_new_machine() {
 }
 
 #[test]
+fn a_start_chooses_the_kubernetes_version_only_of_a_new_cluster() {
+    let mut machine = Machine::new();
+    let config = machine.resolve(None, "node-name: n\nkubernetes: 1.36", &[]).unwrap();
+    assert_eq!(
+        State::choose(&config.settings).unwrap().cluster.kubernetes().minor(),
+        36
+    );
+    let typed = machine
+        .resolve(Some(&machine.state), "", &["--kubernetes=1.37"])
+        .unwrap();
+    let refusal = plan::state(Some(&machine.state), &typed, false)
+        .unwrap_err()
+        .to_string();
+    assert!(refusal.contains("keelson upgrade --kubernetes 1.37"), "{refusal}");
+    assert_eq!(machine.start("kubernetes: 1.37", &[]).unwrap()["kubernetes"], "1.35");
+}
+
+#[test]
 fn ingress_isolation_is_on_only_for_a_new_cluster() {
     let mut upgraded = Machine::new();
     assert_eq!(upgraded.start("", &[]).unwrap()["ingress-isolation"], false);
@@ -255,6 +274,8 @@ fn a_worker_treats_every_row_by_its_scope() {
         let flag = format!("--{key}={value}");
         let by_flag = worker.start("", &[&flag]);
         let refusal = match setting.on_worker {
+            // No start changes it, on any machine.
+            _ if key == "kubernetes" => continue,
             _ if !setting.mutable => "cannot change",
             _ if setting.scope == Scope::Cluster => "change the cluster's settings on a master",
             OnWorker::Refused(why) | OnWorker::RefusedIfChanged(why) | OnWorker::RefusedAfterJoin(why) => why,

@@ -6,6 +6,7 @@
 //! of JSON, so fields may only be added.
 
 pub mod build;
+pub mod kubernetes;
 pub mod order;
 
 use super::rollout::Rollout;

@@ -1,9 +1,11 @@
 //! Enforces the order of upgrades in a cluster: control-plane nodes one at a time and only while all are ready, then
 //! workers.
 
+use super::kubernetes;
 use crate::host::api::NODES;
 use crate::operations::membership::LABEL as MASTER_LABEL;
 use crate::operations::rollout::command::NONCE_ANNOTATION;
+use crate::state::layout::Layout;
 use crate::state::version::{self, Version};
 use crate::state::{Role, State};
 use http::Method;
@@ -24,11 +26,12 @@ pub const COMMIT: &str = "keelson.io/commit";
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
 const LEASE_SECONDS: i64 = 600;
 
-/// Writes this machine's version, its role and the nonce for its next command on its Node.
-pub async fn announce(client: &Client, state: &State, nonce: &str) -> Result<()> {
+/// Writes this machine's versions, its role and the nonce for its next command on its Node.
+pub async fn announce(client: &Client, layout: &Layout, state: &State, nonce: &str) -> Result<()> {
     let patch = json!({"metadata": {"annotations": {
         VERSION: version::own()?.to_string(), ROLE: state.role, COMMIT: env!("KEELSON_BUILT_FROM"),
         (crate::operations::import::IMPORTED): null, NONCE_ANNOTATION: nonce,
+        (kubernetes::REPORT_ANNOTATION): json!(kubernetes::Report::new(layout, state)).to_string(),
     }}});
     let path = format!("/api/v1/nodes/{}", state.node_name);
     let body = Some(patch.to_string().into());

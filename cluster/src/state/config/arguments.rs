@@ -10,7 +10,8 @@ const ONE_LOG: &str = "all components share one log; see `keelson log-level` and
 const IN_PROCESS: &str = "the component runs inside the cluster's process";
 /// The flags that are accepted without effect, each with the reason. They are common in the files of other
 /// distributions.
-const IDLE: [(&str, &str); 6] = [
+const IDLE: [(&str, &str); 7] = [
+    ("emulated-version", "see `keelson upgrade --kubernetes`"),
     ("v", ONE_LOG),
     ("logging-format", ONE_LOG),
     ("kube-api-qps", IN_PROCESS),

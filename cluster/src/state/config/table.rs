@@ -25,6 +25,7 @@ use keelson_standalone::kube_proxy::KubeProxyArgs;
 use keelson_standalone::kubelet::{self, KubeletArgs};
 use keelson_standalone::{ApiserverArgs, ControllerManagerArgs, SchedulerArgs};
 use keelson_stdx::{Secret, duration};
+use keelson_upstream::KubernetesVersion;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::net::IpAddr;
@@ -229,6 +230,12 @@ settings! {
             scope: Cluster, mutable: true, secret: No, removal: Keeps, default: "none",
             store: |state, ranges| state.cluster.add_pod_ranges(ranges),
             show: |state| state.cluster.extra_pod_cidrs.iter().map(ToString::to_string).collect();
+
+        /// Kubernetes version of a new cluster: 1.35, 1.36 or 1.37. `keelson upgrade --kubernetes` changes it later
+        kubernetes: KubernetesVersion = required("VERSION", KubernetesVersion::from_str),
+            scope: Cluster, mutable: true, secret: No, removal: Keeps, default: "1.35",
+            store: by_hand,
+            show: |state| json!(state.cluster.kubernetes());
 
         /// IP range for Services, or one range of each address family
         service_cidr: Vec<IpNet> = required_list("CIDR", IpNet::from_str),

@@ -8,10 +8,12 @@ mod console;
 mod identity;
 mod insight;
 mod ranges;
+mod runtime_config;
 mod store;
 mod unsupported_flags;
 
 use super::flags;
+use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use clap::{ArgAction, Args};
 use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
 use keelson_stdx::duration;
@@ -149,6 +151,14 @@ pub struct ApiserverArgs {
     #[command(flatten)]
     console: console::ConsoleArgs,
     #[command(flatten)]
+    kubernetes: VersionArgs,
+    #[command(flatten)]
+    gates: GateArgs,
+    /// API versions to enable or disable, as GROUP/VERSION=true|false. Only admissionregistration.k8s.io/v1beta1 can be
+    /// changed
+    #[arg(long, value_delimiter = ',')]
+    runtime_config: Vec<String>,
+    #[command(flatten)]
     pub unsupported: crate::unsupported_flags::Others<unsupported_flags::Table>,
 }
 
@@ -180,8 +190,13 @@ impl ApiserverArgs {
         }
     }
 
-    /// The server's options, and the certificate that has to be renewed, if it is one of ours.
-    pub fn options(self) -> Result<(Options, Option<certificate::SelfSigned>)> {
+    /// The server's options, and the certificate that has to be renewed, if it is one of ours. `warnings` gets a line for
+    /// each setting without effect.
+    pub fn options(self, warnings: &mut Vec<String>) -> Result<(Options, Option<certificate::SelfSigned>)> {
+        warnings.extend(self.unsupported.warnings);
+        let version = self.kubernetes.resolve(OnRefusal::Fail, warnings)?;
+        let mut features = self.gates.resolve(version, OnRefusal::Fail, warnings)?;
+        runtime_config::apply(&self.runtime_config, &mut features, warnings)?;
         let access = self.access.access()?;
         let advertise = advertised(self.advertise_address, self.bind_address)?;
         let (ranges, has_lease) = (self.service_cluster_ip_range, self.endpoint_reconciler_type == "lease");
@@ -210,6 +225,7 @@ impl ApiserverArgs {
             }
         };
         let options = Options {
+            features,
             listen: SocketAddr::new(flags::bind_address(self.bind_address, [advertise]), self.secure_port),
             advertise: SocketAddr::new(advertise, self.secure_port),
             tls: self.tls.policy()?,
@@ -254,11 +270,12 @@ impl ApiserverArgs {
 }
 
 pub async fn run(args: ApiserverArgs) -> Result<()> {
-    for warning in &args.unsupported.warnings {
+    let (store, prefix) = (args.store(), args.etcd_prefix.clone());
+    let mut warnings = Vec::new();
+    let (options, own) = args.options(&mut warnings)?;
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
-    let (store, prefix) = (args.store(), args.etcd_prefix.clone());
-    let (options, own) = args.options()?;
     let store = store::Store::open(store, &prefix).await?;
     let ended = serve(options, own, &store).await;
     store.close().await;

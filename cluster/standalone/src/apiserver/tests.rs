@@ -27,7 +27,7 @@ fn options(flags: &[&str]) -> std::result::Result<Options, String> {
         "--tls-private-key-file=/pki/apiserver.key",
     ];
     let args = parse(&[&own, flags].concat())?;
-    args.options().map(|(o, _)| o).map_err(|e| e.to_string())
+    args.options(&mut Vec::new()).map(|(o, _)| o).map_err(|e| e.to_string())
 }
 
 /// What `kubeadm init` writes for Kubernetes 1.35, but for the flags that every line here has.
@@ -97,8 +97,18 @@ fn mutating_policies_need_their_gate_and_their_api() {
         (gate, "api/all=true,apps/v1=true", "true"),
         ("", api, "false"),
         (gate, "api/all=true,api/beta=false", "needs --runtime-config"),
-        ("Other=true", "", "--feature-gates Other: only"),
-        ("", "apps/v1=false", "--runtime-config apps/v1: only"),
+        ("Other=true", "", "--feature-gates: unrecognized feature gate: Other"),
+        ("", "apps/v1=false", "--runtime-config apps/v1: a stable API"),
+        (
+            "ImageVolume=true,kube:WatchList=true",
+            "api/v1=true,batch/v1beta1=false",
+            "false",
+        ),
+        (
+            "",
+            "resource.k8s.io/v1beta1",
+            "--runtime-config resource.k8s.io/v1beta1: Keelson serves only",
+        ),
     ] {
         let found = options(&[
             "--advertise-address=192.0.2.7",
@@ -106,7 +116,12 @@ fn mutating_policies_need_their_gate_and_their_api() {
             &format!("--runtime-config={apis}"),
         ]);
         match found {
-            Ok(o) => assert_eq!(o.access.admission.mutating_policies.to_string(), expected),
+            Ok(o) => assert_eq!(
+                keelson_kinds::served(&o.features)
+                    .any(|kind| kind.version == "v1beta1")
+                    .to_string(),
+                expected
+            ),
             Err(e) => assert!(e.contains(expected) && expected.contains("--"), "{e}"),
         }
     }

@@ -1,7 +1,12 @@
 //! Flags of kube-apiserver that this server does not act on, each with the reason.
 
+use crate::common_flags::{COMPATIBILITY, CURVES, LOGS, METRICS, SOCKET};
 use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
 use crate::unsupported_flags::{Flags, Row};
+
+const ELECTION: &str = "coordinated leader election is not built";
+const FIXED: &str = "the server's own value is fixed";
+const FORWARD: &str = "a version serves only its own APIs";
 
 const FLAGS: &[Row] = &[
     (
@@ -111,6 +116,59 @@ const FLAGS: &[Row] = &[
     ),
     ("watch-cache", true, Only(&["true"], "there is always a watch cache")),
     ("watch-cache-sizes", false, Idle("the watch cache sizes itself")),
+    ("allow-metric-labels", false, Idle(METRICS)),
+    ("allow-metric-labels-manifest", false, Idle(METRICS)),
+    ("disabled-metrics", false, Idle(METRICS)),
+    ("show-hidden-metrics-for-version", false, Idle(METRICS)),
+    ("log-flush-frequency", false, Idle(LOGS)),
+    ("log-json-info-buffer-size", false, Idle(LOGS)),
+    ("log-json-split-stream", true, Idle(LOGS)),
+    ("log-text-info-buffer-size", false, Idle(LOGS)),
+    ("log-text-split-stream", true, Idle(LOGS)),
+    ("permit-address-sharing", true, Idle(SOCKET)),
+    ("permit-port-sharing", true, Only(&["false"], SOCKET)),
+    ("min-compatibility-version", false, Idle(COMPATIBILITY)),
+    ("tls-curve-preferences", false, Only(&[""], CURVES)),
+    ("coordinated-leadership-lease-duration", false, Idle(ELECTION)),
+    ("coordinated-leadership-renew-deadline", false, Idle(ELECTION)),
+    ("coordinated-leadership-retry-period", false, Idle(ELECTION)),
+    ("etcd-healthcheck-timeout", false, Idle(FIXED)),
+    ("etcd-readycheck-timeout", false, Idle(FIXED)),
+    ("http2-max-streams-per-connection", false, Idle(FIXED)),
+    ("kubelet-timeout", false, Idle(FIXED)),
+    ("lease-reuse-duration-seconds", false, Idle(FIXED)),
+    ("livez-grace-period", false, Idle(FIXED)),
+    ("shutdown-send-retry-after", true, Idle(FIXED)),
+    ("shutdown-watch-termination-grace-period", false, Idle(FIXED)),
+    ("storage-initialization-timeout", false, Idle(FIXED)),
+    ("kubelet-port", false, Idle("each Node names its port")),
+    ("kubelet-read-only-port", false, Idle("each Node names its port")),
+    ("apiserver-count", false, Idle("servers find each other by leases")),
+    ("debug-socket-path", false, Idle("there are no Go profiles")),
+    ("peer-advertise-ip", false, Idle("requests are not passed on")),
+    ("peer-advertise-port", false, Idle("requests are not passed on")),
+    ("emulation-forward-compatible", true, Only(&["false"], FORWARD)),
+    (
+        "runtime-config-emulation-forward-compatible",
+        true,
+        Only(&["false"], FORWARD),
+    ),
+    ("enable-logs-handler", true, Only(&["false"], "/logs is not served")),
+    (
+        "max-connection-bytes-per-sec",
+        false,
+        Only(&["0"], "connections are not throttled"),
+    ),
+    (
+        "service-account-max-token-expiration",
+        false,
+        Only(&["0", "0s"], "the lifetime of tokens cannot be limited"),
+    ),
+    (
+        "service-account-signing-endpoint",
+        false,
+        Only(&[""], "tokens are signed only with a key from a file"),
+    ),
 ];
 
 pub struct Table;

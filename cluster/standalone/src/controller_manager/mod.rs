@@ -13,15 +13,17 @@ mod unsupported_flags;
 
 use super::election::ElectionArgs;
 use super::serving::{Pages, ServingArgs};
+use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use crate::unsupported_flags::Others;
 use clap::Args;
-use keelson_apiserver::endpoints::{GIT_VERSION, component_registry};
+use keelson_apiserver::endpoints::component_registry;
 use keelson_controllers::{MANAGER, Options};
 use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_upstream::KubernetesVersion;
 use tokio_util::sync::CancellationToken;
 
 #[derive(Args)]
-#[command(version = GIT_VERSION, args_override_self = true, allow_negative_numbers = true)]
+#[command(version = KubernetesVersion::DEFAULT.git_version(), args_override_self = true, allow_negative_numbers = true)]
 pub struct ControllerManagerArgs {
     /// Log verbosity. 4 logs debug messages, and 6 logs trace messages
     #[arg(short, long = "v", default_value_t = 0)]
@@ -29,6 +31,10 @@ pub struct ControllerManagerArgs {
     /// Format of the log
     #[arg(long, value_enum, default_value_t)]
     pub(super) logging_format: keelson_process::logs::Format,
+    #[command(flatten)]
+    kubernetes: VersionArgs,
+    #[command(flatten)]
+    gates: GateArgs,
     #[command(flatten, next_help_heading = "Connection to the API server")]
     connection: connection::ConnectionArgs,
     #[command(flatten, next_help_heading = "Leader election")]
@@ -51,16 +57,13 @@ pub struct ControllerManagerArgs {
 }
 
 impl ControllerManagerArgs {
-    /// A sentence for each given flag that has no effect.
-    pub fn warnings(&self) -> Vec<String> {
-        [&self.unsupported.warnings[..], &self.common.warnings].concat()
-    }
-
-    /// What the flags say, checked.
-    pub fn options(&self) -> Result<Options> {
+    /// Returns the checked options. `warnings` gets a line for each setting without effect.
+    pub fn options(&self, version: KubernetesVersion, warnings: &mut Vec<String>) -> Result<Options> {
+        warnings.extend([&self.unsupported.warnings[..], &self.common.warnings].concat());
         let mut options = Options {
+            features: self.gates.resolve(version, OnRefusal::Warn, warnings)?,
             leader_election: self.election.election(MANAGER)?,
-            metrics: component_registry(),
+            metrics: component_registry(version),
             controllers: self.selection.controllers.clone(),
             workers: self.selection.workers.clone(),
             autoscaler: self.autoscaler.options()?,
@@ -73,10 +76,12 @@ impl ControllerManagerArgs {
 }
 
 pub async fn run(args: ControllerManagerArgs) -> Result<()> {
-    for warning in args.warnings() {
+    let mut warnings = Vec::new();
+    let version = args.kubernetes.resolve(OnRefusal::Warn, &mut warnings)?;
+    let mut options = args.options(version, &mut warnings)?;
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
-    let mut options = args.options()?;
     let config = args.connection.config()?;
     if let Some(ca) = config.config.ca.as_ref().filter(|_| options.root_ca_pem.is_empty()) {
         options.root_ca_pem = settings::root_ca(ca).context(|| "use the kubeconfig's certificate authority")?;

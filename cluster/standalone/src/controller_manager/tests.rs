@@ -24,7 +24,9 @@ fn parse(line: &str) -> Result<ControllerManagerArgs, String> {
 }
 
 fn options(line: &str) -> Result<Options, String> {
-    parse(line)?.options().map_err(|e| e.to_string())
+    parse(line)?
+        .options(KubernetesVersion::DEFAULT, &mut Vec::new())
+        .map_err(|e| e.to_string())
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! Flags of kube-controller-manager that Keelson does not act on, each with the reason.
 
-use crate::common_flags::GATES;
 use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
 use crate::unsupported_flags::{Flags, Row};
 
@@ -40,8 +39,11 @@ impl Flags for Table {
         ("pv-recycler-pod-template-filepath-hostpath", false, Idle(PLUGINS)),
         ("pv-recycler-pod-template-filepath-nfs", false, Idle(PLUGINS)),
         ("pv-recycler-timeout-increment-hostpath", false, Idle(PLUGINS)),
-        ("concurrent-device-taint-eviction-syncs", false, Idle(GATES)),
-        ("feature-gates", false, Idle(GATES)),
+        (
+            "concurrent-device-taint-eviction-syncs",
+            false,
+            Idle("devices have no taints"),
+        ),
         ("controller-shutdown-timeout", false, Idle(AT_ONCE)),
         ("controller-start-interval", false, Idle(AT_ONCE)),
         ("max-endpoints-per-slice", false, Idle("a slice holds 100")),

@@ -7,13 +7,14 @@ mod tests;
 
 use super::configuration::Configuration;
 use super::{fields, flags};
+use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use crate::unsupported_flags::{Flags, Others, Row, Verdict};
 use clap::Args;
 use fields::Schema as _;
-use keelson_apiserver::endpoints::GIT_VERSION;
 use keelson_client::Client;
 use keelson_client::net::NetTransport;
 use keelson_stdx::failure::{Context, Result};
+use keelson_upstream::KubernetesVersion;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +25,7 @@ const NAME: &str = "kube-proxy";
 const OVERRIDABLE: [&str; 2] = ["hostnameOverride", "logging.verbosity"];
 
 #[derive(Args)]
-#[command(version = GIT_VERSION, args_override_self = true)]
+#[command(version = KubernetesVersion::DEFAULT.git_version(), args_override_self = true)]
 pub struct KubeProxyArgs {
     /// KubeProxyConfiguration file. With it, the flags for its fields are ignored, except --hostname-override and -v
     #[arg(long, value_name = "FILE")]
@@ -42,6 +43,8 @@ pub struct KubeProxyArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     init_only: Option<bool>,
     #[command(flatten)]
+    kubernetes: VersionArgs,
+    #[command(flatten)]
     overrides: fields::Overrides<Schema>,
     #[command(flatten)]
     unsupported: Others<Schema>,
@@ -58,6 +61,16 @@ impl fields::Schema for Schema {
 
 impl Flags for Schema {
     const ROWS: &[Row] = &[
+        (
+            "healthz-port",
+            false,
+            Verdict::Only(&["10256"], "use --healthz-bind-address"),
+        ),
+        (
+            "metrics-port",
+            false,
+            Verdict::Only(&["10249"], "use --metrics-bind-address"),
+        ),
         ("boot-id-file", false, Verdict::Idle("the id is not needed")),
         ("machine-id-file", false, Verdict::Idle("the id is not needed")),
     ];
@@ -65,12 +78,12 @@ impl Flags for Schema {
 
 impl KubeProxyArgs {
     /// For `keelson up`: the configuration, and the options that the proxy would have if it ran alone.
-    pub fn resolve(mut self) -> Result<(Configuration, keelson_proxy::Options)> {
-        let config = self.configuration()?;
-        options::from(&config).map(|options| (config, options))
+    pub fn resolve(mut self, version: KubernetesVersion) -> Result<(Configuration, keelson_proxy::Options)> {
+        let config = self.configuration(version)?;
+        options::from(&config, version).map(|options| (config, options))
     }
 
-    fn configuration(&mut self) -> Result<Configuration> {
+    fn configuration(&mut self, version: KubernetesVersion) -> Result<Configuration> {
         let file = flags::file(&self.config);
         let ignored = self
             .overrides
@@ -81,6 +94,8 @@ impl KubeProxyArgs {
             .extend(ignored.map(|(path, _)| format!("the flag for {path} has no effect with --config")));
         let mut config = Configuration::load(file.as_deref(), None, &self.overrides)?;
         config.warnings.append(&mut self.unsupported.warnings);
+        // No gate changes the proxy, so they are only checked.
+        GateArgs::from_configuration(&config)?.resolve(version, OnRefusal::Warn, &mut config.warnings)?;
         if file.is_none() {
             // The flag is for all modes.
             config.set("nftables.masqueradeAll", config.get("iptables.masqueradeAll")?);
@@ -91,7 +106,8 @@ impl KubeProxyArgs {
 
 /// Runs the proxy until a signal comes. Its rules stay.
 pub fn run(mut args: KubeProxyArgs) -> Result<()> {
-    let config = args.configuration()?;
+    let version = args.kubernetes.resolve(OnRefusal::Fail, &mut Vec::new())?;
+    let config = args.configuration(version)?;
     keelson_process::logs::init_verbose(config.get("logging.verbosity")?, config.get("logging.format")?);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
@@ -101,7 +117,7 @@ pub fn run(mut args: KubeProxyArgs) -> Result<()> {
             .block_on(keelson_proxy::cleanup(NAME))
             .context(|| "remove the rules");
     }
-    let options = options::from(&config)?;
+    let options = options::from(&config, version)?;
     let mode: String = config.get("mode")?;
     if mode != "nftables" {
         tracing::warn!("mode {mode:?} is served by nftables");

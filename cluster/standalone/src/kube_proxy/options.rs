@@ -4,9 +4,10 @@ use crate::configuration::{Configuration, invalid};
 use ipnet::IpNet;
 use keelson_proxy::{Family, InterfacePattern, NodePortAddresses, Options, PodTraffic};
 use keelson_stdx::failure::Result;
+use keelson_upstream::KubernetesVersion;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-pub fn from(c: &Configuration) -> Result<Options> {
+pub fn from(c: &Configuration, version: KubernetesVersion) -> Result<Options> {
     let mode: String = c.get("mode")?;
     // The mode still selects upstream's defaults, and the section that is read.
     let section = match mode.as_str() {
@@ -40,7 +41,7 @@ pub fn from(c: &Configuration) -> Result<Options> {
         healthz_address: listen_address(c, "healthzBindAddress", 10256)?,
         metrics_address: listen_address(c, "metricsBindAddress", 10249)?,
         bind_hard_fail: c.get("bindAddressHardFail")?,
-        metrics: keelson_apiserver::endpoints::component_registry(),
+        metrics: keelson_apiserver::endpoints::component_registry(version),
         configz: c.document().to_string(),
         listen: keelson_process::listeners::tcp,
         ..Options::new(node_name, super::NAME.to_owned())

@@ -21,8 +21,8 @@ fn load(file: &str, flags: &str) -> Result<(Configuration, Options, kernel::Sett
     let matches = KubeProxyArgs::augment_args(Command::new(NAME)).try_get_matches_from(line.split_whitespace());
     let config = KubeProxyArgs::from_arg_matches(&matches.unwrap())
         .unwrap()
-        .configuration()?;
-    let options = options::from(&config)?;
+        .configuration(KubernetesVersion::DEFAULT)?;
+    let options = options::from(&config, KubernetesVersion::DEFAULT)?;
     let settings = kernel::Settings::new(&config, false, 8)?;
     Ok((config, options, settings))
 }

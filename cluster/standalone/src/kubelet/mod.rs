@@ -13,6 +13,7 @@ use super::apiserver::certificate::SelfSigned;
 use super::configuration::{Configuration, absolute, invalid};
 use super::fields;
 use super::throttle::Throttled;
+use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use crate::unsupported_flags::Others;
 use clap::Args;
 use keelson_client::{Client, Transport};
@@ -56,6 +57,8 @@ pub struct KubeletArgs {
     #[arg(long)]
     version: bool,
     #[command(flatten)]
+    kubernetes: VersionArgs,
+    #[command(flatten)]
     node: node::NodeArgs,
     #[command(flatten)]
     overrides: fields::Overrides<Schema>,
@@ -89,6 +92,8 @@ impl KubeletArgs {
         }
         let mut config = Configuration::load(given.as_deref().or(file), dir.as_deref(), &self.overrides)?;
         config.warnings.extend(self.unsupported.warnings.clone());
+        let gates = GateArgs::from_configuration(&config)?;
+        options.features = gates.resolve(options.features.version(), OnRefusal::Warn, &mut config.warnings)?;
         self.node.apply(&config, options).map(|()| config)
     }
 
@@ -99,6 +104,12 @@ impl KubeletArgs {
 
     fn options(&self, config: &Configuration) -> Result<Options> {
         let mut options = self.node.options(config)?;
+        let mut warnings = Vec::new();
+        let version = self.kubernetes.resolve(OnRefusal::Fail, &mut warnings)?;
+        options.features = GateArgs::from_configuration(config)?.resolve(version, OnRefusal::Warn, &mut warnings)?;
+        for warning in warnings {
+            tracing::warn!("{warning}");
+        }
         options.root_dir.clone_from(&self.root_dir);
         options.client_cert = self.cert_dir.join("kubelet-client-current.pem");
         options.container_logs_dir = Some("/var/log/containers".into());
@@ -156,7 +167,8 @@ impl KubeletArgs {
 pub fn run(args: &KubeletArgs) -> Result<()> {
     if args.version {
         // kubeadm parses this line.
-        keelson_print::println!("Kubernetes {}", keelson_kubelet::VERSION);
+        let version = args.kubernetes.resolve(OnRefusal::Fail, &mut Vec::new())?;
+        keelson_print::println!("Kubernetes {}", version.release());
         return Ok(());
     }
     let config = args.configuration()?;

@@ -19,6 +19,7 @@ fn definition(property: Value) -> Value {
 fn update(old: &Value, new: &Value) -> Vec<String> {
     let resource = find("apiextensions.k8s.io", "v1", "customresourcedefinitions").unwrap();
     let c = Context {
+        features: Default::default(),
         resource,
         subresource: "",
         dry_run: false,

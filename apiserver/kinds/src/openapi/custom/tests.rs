@@ -29,7 +29,7 @@ fn kind() -> CustomKind {
 #[test]
 fn v3_has_the_whole_schema_and_all_paths() {
     let kind = kind();
-    let document: Value = serde_json::from_slice(&custom_v3(&[&kind])).unwrap();
+    let document: Value = serde_json::from_slice(&custom_v3(&Default::default(), &[&kind])).unwrap();
     let model = &document["components"]["schemas"]["com.example.v1.Foo"];
     assert_eq!(
         model["x-kubernetes-group-version-kind"],
@@ -83,7 +83,7 @@ fn v3_has_the_whole_schema_and_all_paths() {
 #[test]
 fn v2_has_what_its_readers_understand() {
     let mut kind = kind();
-    let document: Value = serde_json::from_slice(&v2_with(&[&kind], &[])).unwrap();
+    let document: Value = serde_json::from_slice(&v2_with(&Default::default(), &[&kind], &[])).unwrap();
     let model = &document["definitions"]["com.example.v1.Foo"];
     assert_eq!(model["required"], json!(["spec"]));
     assert_eq!(model["properties"]["n"], json!({}));

@@ -1,0 +1,41 @@
+//! Says what another Kubernetes version means for a stored object.
+//!
+//! It applies the rules of both versions to the object and compares the results, so a new rule needs no entry here.
+
+use crate::{Context, Kind, gated};
+use keelson_upstream::Features;
+use serde_json::Value;
+
+/// Returns what the object has that is possible with the `current` features, and not with those of `target`.
+pub fn conflicts(kind: &Kind, object: &Value, current: &Features, target: &Features) -> Vec<String> {
+    let Some(id) = kind.type_id() else {
+        return Vec::new();
+    };
+    if !crate::served(target).any(|other| other.is(&kind.group, &kind.plural)) {
+        return vec![format!("Kubernetes {} does not have this kind", target.version())];
+    }
+    let mut found = Vec::new();
+    for used in gated::disabled_fields(id, object, target) {
+        // A status is the cluster's own report, which it writes again.
+        if used.field.is_enabled(current) && !used.path.starts_with("status.") {
+            found.push(format!("it sets {}", used.path));
+        }
+    }
+    let errors = |features: &Features| {
+        let context = Context {
+            resource: kind,
+            features: *features,
+            subresource: "",
+            dry_run: true,
+            warnings: Default::default(),
+        };
+        let errors = crate::validate_create(&context, object);
+        errors
+            .iter()
+            .map(|error| format!("{}: {}", error.field, error.message))
+            .collect::<Vec<_>>()
+    };
+    let known = errors(current);
+    found.extend(errors(target).into_iter().filter(|error| !known.contains(error)));
+    found
+}

@@ -1,0 +1,6 @@
+//go:build peers
+
+// Package peers pins the API server of the newest Kubernetes version that Keelson speaks.
+package peers
+
+import _ "k8s.io/kubernetes/cmd/kube-apiserver"

@@ -1,0 +1,52 @@
+//! Removes what the cluster itself has written for other Kubernetes versions, once no machine speaks those.
+
+use keelson_auth::default_policy::{self, Entry};
+use keelson_client::{Client, untyped};
+use keelson_machinery::meta;
+use keelson_machinery::tree::items;
+use keelson_stdx::failure::Result;
+use keelson_upstream::{Features, KubernetesVersion};
+use serde_json::{Value, json};
+
+/// Does the cleanup. It can be repeated.
+pub async fn run(client: &Client, features: &Features) -> Result<()> {
+    remove_newer_roles(client, features.version()).await
+}
+
+fn path(entry: &Entry) -> String {
+    let scope = match entry.namespace {
+        "" => String::new(),
+        namespace => format!("namespaces/{namespace}/"),
+    };
+    format!(
+        "/apis/rbac.authorization.k8s.io/v1/{scope}{}/{}",
+        entry.plural,
+        meta::name(&entry.object)
+    )
+}
+
+async fn remove_newer_roles(client: &Client, version: KubernetesVersion) -> Result<()> {
+    let is_ours = |object: &Value| {
+        meta::label(object, "kubernetes.io/bootstrapping") == Some("rbac-defaults")
+            && !default_policy::is_protected(object)
+    };
+    let newer = default_policy::additions(KubernetesVersion::NEWEST, version);
+    for path in newer.objects.iter().map(path) {
+        if is_ours(&untyped::get(client, &path).await?) {
+            untyped::delete(client, &path).await?;
+        }
+    }
+    for addition in &newer.rules {
+        let role = untyped::get(client, &path(addition)).await?;
+        let rules = items(&role["rules"]);
+        let kept: Vec<&Value> = rules
+            .iter()
+            .filter(|rule| !items(&addition.object["rules"]).contains(rule))
+            .collect();
+        if is_ours(&role) && kept.len() < rules.len() {
+            let patch = json!({"metadata": {"resourceVersion": meta::resource_version(&role)}, "rules": kept});
+            untyped::patch(client, &path(addition), &patch).await?;
+        }
+    }
+    Ok(())
+}
