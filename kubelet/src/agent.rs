@@ -19,6 +19,7 @@ use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::Volumes;
 use crate::volumes::token::Tokens;
+use crate::volumes::trust_bundles::TrustBundles;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service};
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Client, EventRecorder};
@@ -38,6 +39,7 @@ pub struct Agent {
     pub cgroups: Cgroups,
     pub devices: Devices,
     pub tokens: Tokens,
+    pub trust_bundles: TrustBundles,
     pub volumes: Volumes,
     pub images: Images,
     pub credential_providers: Vec<Provider>,

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// A first list that takes longer is told as a failed mount, and retried.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+pub const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The kinds of objects that pods read values from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -119,7 +119,7 @@ struct Entry {
     users: Arc<Mutex<BTreeSet<String>>>,
 }
 
-type Wake = Arc<dyn Fn(&str) + Send + Sync>;
+pub type Wake = Arc<dyn Fn(&str) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct Objects {

@@ -19,6 +19,7 @@ use crate::static_pods::{self, Mirrors};
 use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::token::Tokens;
+use crate::volumes::trust_bundles::TrustBundles;
 use crate::volumes::{CsiRegistration, Volumes};
 use crate::{Error, Handle, Options, Result, eviction, shutdown};
 use keelson_client::{Client, EventRecorder};
@@ -78,6 +79,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         admission: Admission::new(&options, &machine, cgroups.clone(), wake.clone()),
         cgroups,
         devices: Devices::open(&options, &client, &stop)?,
+        trust_bundles: TrustBundles::new(client.clone(), wake.clone()),
         tokens: Tokens::new(client.clone()),
         volumes: Volumes::load(&options.root_dir, wake.clone()),
         images: Images::new(&options.root_dir),

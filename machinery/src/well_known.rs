@@ -22,6 +22,9 @@ pub const SOURCE_ADDRESS: &str = "keelson.io/source-address";
 /// The annotation in which a node reports the result of a command. Only that node may set it.
 pub const COMMAND_RESULT: &str = "keelson.io/order-outcome";
 
+/// The signer of the ClusterTrustBundle that has the CA of the API servers.
+pub const API_SERVING_SIGNER: &str = "kubernetes.io/kube-apiserver-serving";
+
 /// The namespace of [`removed_node_record`].
 pub const REMOVED_NAMESPACE: &str = "kube-system";
 

@@ -13,9 +13,8 @@ const GROUP: &str = "certificates.k8s.io";
 const REQUESTS: &str = "certificatesigningrequests";
 const CLIENT_SIGNER: &str = "kubernetes.io/kube-apiserver-client";
 
-/// Requires `verb` on the signer of `csr`, or on all signers of its domain.
-async fn require(authorizer: &dyn Authorizer, r: &Request<'_>, csr: &Value, verb: &str) -> Result<(), ApiError> {
-    let signer = text(&csr["spec"]["signerName"]);
+/// Returns whether the user has `verb` on a signer, or on all signers of its domain.
+async fn is_permitted(authorizer: &dyn Authorizer, r: &Request<'_>, signer: &str, verb: &str) -> bool {
     let domain = signer.split('/').next().unwrap_or_default();
     for name in [signer.to_owned(), format!("{domain}/*")] {
         let asked = Attributes {
@@ -29,8 +28,17 @@ async fn require(authorizer: &dyn Authorizer, r: &Request<'_>, csr: &Value, verb
             ..Attributes::default()
         };
         if authorizer.authorize(&asked).await.is_allowed() {
-            return Ok(());
+            return true;
         }
+    }
+    false
+}
+
+/// Requires `verb` on the signer of `csr`.
+async fn require(authorizer: &dyn Authorizer, r: &Request<'_>, csr: &Value, verb: &str) -> Result<(), ApiError> {
+    let signer = text(&csr["spec"]["signerName"]);
+    if is_permitted(authorizer, r, signer, verb).await {
+        return Ok(());
     }
     let why = format!("user not permitted to {verb} requests with signerName {signer:?}");
     Err(r.forbidden(csr, &why))
@@ -69,6 +77,40 @@ impl Plugin for Signing {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// The plugin that requires the verb `attest` on the signer of a trust bundle.
+pub struct Attestation(pub Arc<dyn Authorizer>);
+
+#[async_trait::async_trait]
+impl Plugin for Attestation {
+    fn name(&self) -> &'static str {
+        "ClusterTrustBundleAttest"
+    }
+
+    async fn validate(&self, request: &Request<'_>, bundle: &Value) -> Result<(), ApiError> {
+        if !request.is(GROUP, "clustertrustbundles", "") {
+            return Ok(());
+        }
+        let signer = text(&bundle["spec"]["signerName"]);
+        // The garbage collector changes owners and finalizers. Labels decide which pods trust the bundle.
+        let is_unchanged = |old: &Value| {
+            same(&old["spec"], &bundle["spec"])
+                && ["labels", "annotations"]
+                    .iter()
+                    .all(|key| same(&old["metadata"][key], &bundle["metadata"][key]))
+        };
+        if signer.is_empty()
+            || request.old.is_some_and(is_unchanged)
+            || is_permitted(&*self.0, request, signer, "attest").await
+        {
+            return Ok(());
+        }
+        Err(request.forbidden(
+            bundle,
+            &format!("user not permitted to attest for signerName {signer:?}"),
+        ))
     }
 }
 

@@ -117,7 +117,7 @@ fn spec(spec: &Field, errors: &mut Errors) {
 }
 
 /// `example.com/name`
-fn signer_name(signer: &Field, errors: &mut Errors) {
+pub(crate) fn signer_name(signer: &Field, errors: &mut Errors) {
     let name = signer.text();
     if name.is_empty() {
         return signer.required("", errors);

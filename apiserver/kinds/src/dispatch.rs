@@ -78,6 +78,7 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("batch", "cronjobs") => &jobs::CronJob,
         ("batch", "jobs") => &jobs::Job,
         ("certificates.k8s.io", "certificatesigningrequests") => &certificates::CertificateSigningRequest,
+        ("certificates.k8s.io", "clustertrustbundles") => &crate::trust_bundles::ClusterTrustBundle,
         ("coordination.k8s.io", "leases") => &plain::Lease,
         ("discovery.k8s.io", "endpointslices") => &network::EndpointSlice,
         ("events.k8s.io", "events") => &event::Event {

@@ -60,6 +60,7 @@ pub mod service;
 pub mod standard;
 mod storage;
 pub mod stored;
+mod trust_bundles;
 pub mod unstructured;
 pub mod version_change;
 mod warnings;

@@ -3,12 +3,13 @@
 //! It applies the rules of both versions to the object and compares the results, so a new rule needs no entry here.
 
 use crate::{Context, Kind, gated};
+use keelson_machinery::well_known::API_SERVING_SIGNER;
 use keelson_upstream::Features;
 use serde_json::Value;
 
 /// Returns what the object has that is possible with the `current` features, and not with those of `target`.
 pub fn conflicts(kind: &Kind, object: &Value, current: &Features, target: &Features) -> Vec<String> {
-    let Some(id) = kind.type_id() else {
+    let Some(id) = kind.type_id().filter(|_| !is_made_by_the_cluster(kind, object)) else {
         return Vec::new();
     };
     if !crate::served(target).any(|other| other.is(&kind.group, &kind.plural)) {
@@ -38,4 +39,13 @@ pub fn conflicts(kind: &Kind, object: &Value, current: &Features, target: &Featu
     let known = errors(current);
     found.extend(errors(target).into_iter().filter(|error| !known.contains(error)));
     found
+}
+
+/// Returns whether the cluster writes the object for itself. Such an object stands in nobody's way.
+fn is_made_by_the_cluster(kind: &Kind, object: &Value) -> bool {
+    match &*kind.plural {
+        "clustertrustbundles" => object["spec"]["signerName"] == API_SERVING_SIGNER,
+        "podcertificaterequests" => true,
+        _ => false,
+    }
 }

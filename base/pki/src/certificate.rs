@@ -57,6 +57,11 @@ fn without_zeros(serial: &[u8]) -> Vec<u8> {
 }
 
 impl Certificate {
+    /// Returns whether its basic constraints make it a CA.
+    pub fn is_ca(&self) -> bool {
+        self.rights.is_ca == Some(true)
+    }
+
     /// Reads the first certificate of a file. An error names the file.
     pub fn read(path: &Path) -> Result<Certificate, String> {
         let all = Certificate::all_from_pem(&keelson_stdx::read_limited(path, FILE_BYTES_MAX)?);

@@ -6,6 +6,7 @@ mod request;
 pub mod signer;
 #[cfg(test)]
 mod tests;
+pub mod trust_bundle;
 
 use crate::common::Context;
 use crate::common::keyed::enqueue_own;

@@ -93,6 +93,7 @@ fn selected(controller: &Controller, options: &Options) -> Option<Run> {
     let why = match (controller.run, controller.need) {
         (Err(why), _) => why.to_owned(),
         (_, Some(need)) if !(need.is_met)(options) => format!("it needs {}", need.flag),
+        _ if controller.gate.is_some_and(|gate| !options.features.has(gate)) => "its feature gate is off".to_owned(),
         (Ok(run), _) => return Some(run),
     };
     if options.controllers.iter().any(|name| controller.is_called(name)) {

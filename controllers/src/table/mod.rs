@@ -9,6 +9,7 @@ pub use rows::CONTROLLERS;
 use crate::Options;
 use crate::common::Context;
 use futures::future::BoxFuture;
+use keelson_upstream::Gate;
 
 /// Runs a controller until the future is dropped.
 pub(crate) type Run = fn(Context) -> BoxFuture<'static, ()>;
@@ -37,6 +38,8 @@ pub struct Controller {
     /// Whether `*` includes it.
     pub on_by_default: bool,
     pub(crate) need: Option<Need>,
+    /// The feature gate without which it does not run.
+    pub(crate) gate: Option<Gate>,
     /// It starts with the first object of any of these resources; at once if there are none.
     pub(crate) triggers: &'static [&'static str],
     /// The controller, or why Keelson has none of this name.
@@ -53,6 +56,7 @@ const fn row(name: &'static str, run: Result<Run, &'static str>) -> Controller {
         workers_flag: None,
         on_by_default: true,
         need: None,
+        gate: None,
         triggers: &[],
         run,
     }
@@ -86,6 +90,11 @@ impl Controller {
 
     const fn flag(mut self, flag: &'static str) -> Self {
         self.workers_flag = Some(flag);
+        self
+    }
+
+    const fn behind(mut self, gate: Gate) -> Self {
+        self.gate = Some(gate);
         self
     }
 

@@ -1,6 +1,7 @@
 //! The rows. After a change, `UPDATE_EXPECT=1 cargo test -p keelson-controllers --lib table` rewrites the manual's table.
 use super::{Controller, row};
 use crate::MANAGER;
+use keelson_upstream::Gate;
 
 /// The `run` function of a module, or the one that is named.
 macro_rules! run {
@@ -215,6 +216,14 @@ pub static CONTROLLERS: &[Controller] = &[
         .account("storage-version-garbage-collector")
         .workers(1)
         .off(),
+    row(
+        "kube-apiserver-serving-clustertrustbundle-publisher-controller",
+        run!(certificates::trust_bundle),
+    )
+    .account("kube-apiserver-serving-clustertrustbundle-publisher")
+    .workers(1)
+    .needs("--root-ca-file", |options| !options.root_ca_pem.is_empty())
+    .behind(Gate::ClusterTrustBundle),
     // Names only
     row("podgroup-protection-controller", Err(GATED)),
     row("resourcepoolstatusrequest-controller", Err(GATED)),
@@ -224,10 +233,6 @@ pub static CONTROLLERS: &[Controller] = &[
     row("storage-version-migrator-controller", Err(GATED)).old("svm"),
     row("device-taint-eviction-controller", Err(GATED)),
     row("podcertificaterequest-cleaner-controller", Err(GATED)),
-    row(
-        "kube-apiserver-serving-clustertrustbundle-publisher-controller",
-        Err(GATED),
-    ),
     row(
         "selinux-warning-controller",
         Err("it is not built, and off by default upstream"),

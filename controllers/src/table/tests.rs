@@ -15,6 +15,7 @@ fn line(c: &Controller) -> String {
     let resources: Vec<String> = c.triggers.iter().map(resource).collect();
     let conditions = [
         (!c.on_by_default).then(|| "if named in `--controllers`".to_owned()),
+        c.gate.map(|gate| format!("with the gate {gate:?}")),
         c.need.map(|need| format!("with `{}`", need.flag)),
         (!resources.is_empty()).then(|| format!("once there are {}", resources.join(" or "))),
     ];

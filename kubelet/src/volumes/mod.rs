@@ -12,6 +12,7 @@ pub mod mounts;
 pub mod payload;
 pub mod token;
 pub mod tree;
+pub mod trust_bundles;
 mod usage;
 
 pub use external::csi::Registration as CsiRegistration;

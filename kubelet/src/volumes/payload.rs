@@ -117,10 +117,11 @@ impl<'a> Gatherer<'a> {
                 self.downward(s.items.as_deref(), mode)
             } else if let Some(s) = &source.service_account_token {
                 self.token(s, mode).await
-            } else if source.cluster_trust_bundle.is_some() || source.pod_certificate.is_some() {
-                Err(Error::Config(
-                    "clusterTrustBundle and podCertificate sources are not supported".into(),
-                ))
+            } else if let Some(bundle) = &source.cluster_trust_bundle {
+                let certificates = self.agent.trust_bundles.get(self.pod.uid(), bundle).await;
+                certificates.and_then(|text| self.private_file(&bundle.path, text.into(), mode))
+            } else if source.pod_certificate.is_some() {
+                Err(Error::Config("podCertificate sources are not supported".into()))
             } else {
                 Ok(())
             };
@@ -139,12 +140,16 @@ impl<'a> Gatherer<'a> {
     async fn token(&mut self, projection: &ServiceAccountTokenProjection, mode: i32) -> Result<()> {
         let token = self.agent.tokens.get(self.pod, projection).await?;
         self.out.renew_at = Some(self.out.renew_at.map_or(token.renew_at, |t| t.min(token.renew_at)));
-        // A token is for the pod's user alone where that user is known (upstream: projected.go, collectData).
+        self.private_file(&projection.path, token.text.into(), mode)
+    }
+
+    /// Adds a file that is for the pod's user alone, where that user is known (upstream: projected.go, collectData).
+    fn private_file(&mut self, path: &str, data: Bytes, mode: i32) -> Result<()> {
         let group = self.pod.security_context().and_then(|s| s.fs_group);
         let user = sole_user(self.pod);
         let mode = if group.is_some() || user.is_some() { 0o600 } else { mode };
         let uid = user.and_then(|u| u32::try_from(u).ok());
-        self.file(&projection.path, token.text.into(), mode, uid)
+        self.file(path, data, mode, uid)
     }
 
     async fn keys(

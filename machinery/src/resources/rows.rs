@@ -131,6 +131,10 @@ const fn mutating(plural: &'static str, kind: &'static str) -> Row {
 }
 const MUTATING_POLICIES: Row = mutating("mutatingadmissionpolicies", "MutatingAdmissionPolicy");
 const MUTATING_BINDINGS: Row = mutating("mutatingadmissionpolicybindings", "MutatingAdmissionPolicyBinding");
+const TRUST_BUNDLES: Row = row(CERTS, "v1", "clustertrustbundles", "ClusterTrustBundle")
+    .cluster()
+    .stored_as(CERTS, "v1beta1")
+    .behind(Gate::ClusterTrustBundle);
 
 pub(super) const ROWS: &[Row] = &[
     row("", "v1", "bindings", "Binding").verbs(CREATE).stored_at(""),
@@ -280,6 +284,8 @@ pub(super) const ROWS: &[Row] = &[
             own("approval", CERTS, "v1", "CertificateSigningRequest"),
             own("status", CERTS, "v1", "CertificateSigningRequest"),
         ]),
+    TRUST_BUNDLES,
+    TRUST_BUNDLES.stored_form(),
     row(NET, "v1", "ingressclasses", "IngressClass").cluster(),
     row(NET, "v1", "ingresses", "Ingress")
         .short(&["ing"])

@@ -25,7 +25,7 @@ pub const USER_PREFIX: &str = "system:node:";
 pub const LEASE_NAMESPACE: &str = "kube-node-lease";
 
 static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
-    crate::default_policy::cluster_role_rules(keelson_upstream::KubernetesVersion::OLDEST, "system:node")
+    crate::default_policy::cluster_role_rules(keelson_upstream::KubernetesVersion::NEWEST, "system:node")
 });
 
 /// The node that a user is, if it is one. Empty for a node that does not say which.

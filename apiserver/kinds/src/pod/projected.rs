@@ -107,14 +107,7 @@ fn token(token: &Field, volume: &Field, errors: &mut Errors) {
 }
 
 fn trust_bundle(bundle: &Field, errors: &mut Errors) {
-    let (name, signer) = (bundle.at("name"), bundle.at("signerName"));
-    match (name.is_set(), signer.is_set()) {
-        (true, true) => bundle.invalid("only one of name and signerName may be used", errors),
-        (true, false) if name.text().is_empty() => name.required("must be a valid object name", errors),
-        (false, true) if signer.text().is_empty() => signer.required("must be a valid signer name", errors),
-        (false, false) => bundle.required("either name or signerName must be specified", errors),
-        _ => {}
-    }
+    crate::trust_bundles::selection(bundle, errors);
     let path = bundle.at("path");
     path.not_empty(errors);
     own_path(&path, errors);

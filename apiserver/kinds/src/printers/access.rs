@@ -50,3 +50,7 @@ pub(super) fn signing_request(o: &Value, now: Timestamp) -> Row {
         condition.into(),
     ])
 }
+
+pub(super) fn trust_bundle(bundle: &Value, _now: Timestamp) -> Row {
+    Row::of(vec![name(bundle), or(&bundle["spec"]["signerName"], "<none>").into()])
+}

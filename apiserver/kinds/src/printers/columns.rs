@@ -196,6 +196,9 @@ fn rest(group: &str, plural: &str) -> (&'static [Column], Print) {
         ("certificates.k8s.io", "certificatesigningrequests") => row!(access::signing_request; NAME, AGE,
             f("SignerName", "spec.signerName"), f("Requestor", "spec.request"),
             f("RequestedDuration", "spec.expirationSeconds"), f("Condition", "status.conditions")),
+        ("certificates.k8s.io", "clustertrustbundles") => {
+            row!(access::trust_bundle; NAME, f("SignerName", "spec.signerName"))
+        }
         ("coordination.k8s.io", "leases") => row!(other::lease; NAME, f("Holder", "spec.holderIdentity"), AGE),
         ("scheduling.k8s.io", "priorityclasses") => row!(other::priority_class; NAME, i("Value", "value"),
             b("Global-Default", "globalDefault"), AGE, f("PreemptionPolicy", "preemptionPolicy").wide()),

@@ -55,7 +55,7 @@ pub fn reset_fields(kind: &Kind, subresource: &str) -> Reset<'static> {
     const ALL_BUT_STATUS: Reset<'static> = Reset::Fields(&[&["metadata"], &["spec"]]);
     let r = kind;
     match (subresource, &*r.group, &*r.plural) {
-        ("", "certificates.k8s.io", _) => Reset::Fields(&[&["spec"], &["status"]]),
+        ("", "certificates.k8s.io", "certificatesigningrequests") => Reset::Fields(&[&["spec"], &["status"]]),
         ("", ..) if has_status(r) => STATUS,
         ("status", "apps", "deployments") => Reset::Fields(&[&["spec"], &["metadata", "labels"]]),
         ("status", "", "pods") => Reset::Fields(&[
