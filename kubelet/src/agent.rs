@@ -18,6 +18,7 @@ use crate::registry_auth::Provider;
 use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::Volumes;
+use crate::volumes::pod_certificates::PodCertificates;
 use crate::volumes::token::Tokens;
 use crate::volumes::trust_bundles::TrustBundles;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service};
@@ -39,6 +40,7 @@ pub struct Agent {
     pub cgroups: Cgroups,
     pub devices: Devices,
     pub tokens: Tokens,
+    pub pod_certificates: PodCertificates,
     pub trust_bundles: TrustBundles,
     pub volumes: Volumes,
     pub images: Images,

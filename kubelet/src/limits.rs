@@ -4,6 +4,8 @@ use k8s_openapi::api::core::v1::Pod;
 
 /// The containers of one pod, of all kinds.
 pub const CONTAINERS_MAX: usize = 500;
+/// The `podCertificate` sources of one pod. Each costs a key and a request.
+pub const POD_CERTIFICATES_MAX: usize = 16;
 /// The volumes of one pod, together with the sources of its projected volumes.
 pub const VOLUMES_MAX: usize = 1024;
 /// The volume mounts of all containers of one pod. They share the node's mount table with other pods.

@@ -18,6 +18,7 @@ use crate::server;
 use crate::static_pods::{self, Mirrors};
 use crate::stats::Stats;
 use crate::userns::UserNamespaces;
+use crate::volumes::pod_certificates::PodCertificates;
 use crate::volumes::token::Tokens;
 use crate::volumes::trust_bundles::TrustBundles;
 use crate::volumes::{CsiRegistration, Volumes};
@@ -80,6 +81,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         cgroups,
         devices: Devices::open(&options, &client, &stop)?,
         trust_bundles: TrustBundles::new(client.clone(), wake.clone()),
+        pod_certificates: PodCertificates::new(client.clone(), wake.clone()),
         tokens: Tokens::new(client.clone()),
         volumes: Volumes::load(&options.root_dir, wake.clone()),
         images: Images::new(&options.root_dir),

@@ -1,6 +1,6 @@
 //! Conversion between the versions in which two built-in kinds are served but not stored: events
 //! (stored as core/v1, served by `events.k8s.io/v1` too) and autoscalers (stored as autoscaling/v2,
-//! served as v1 too). A kind that is stored in a beta version has the same fields there.
+//! served as v1 too). A kind that is stored in a beta version has all its fields there too.
 mod autoscaling;
 
 use serde_json::{Map, Value};
@@ -24,6 +24,12 @@ pub fn convert(kind: &str, from: GroupVersion, to: GroupVersion, object: &mut Va
         ("Event", ("events.k8s.io", "v1"), ("", "v1")) => rename(map, EVENT_FIELDS, true),
         ("HorizontalPodAutoscaler", ("autoscaling", "v1"), ("autoscaling", "v2")) => autoscaling::v1_to_v2(map),
         ("HorizontalPodAutoscaler", ("autoscaling", "v2"), ("autoscaling", "v1")) => autoscaling::v2_to_v1(map),
+        ("PodCertificateRequest", _, (_, "v1")) => {
+            if let Some(Value::Object(spec)) = map.get_mut("spec") {
+                spec.remove("pkixPublicKey");
+                spec.remove("proofOfPossession");
+            }
+        }
         _ if from.1.contains("beta") || to.1.contains("beta") => {}
         _ => return,
     }

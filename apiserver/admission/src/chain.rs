@@ -149,6 +149,7 @@ impl Chain {
             Box::new(signers::Approval(authorizer.clone())),
             Box::new(signers::Signing(authorizer.clone())),
             Box::new(signers::Attestation(authorizer.clone())),
+            Box::new(signers::PodCertificateSigning(authorizer.clone())),
             Box::new(signers::SubjectRestriction),
             Box::new(ingress::DefaultClass(objects.clone())),
             Box::new(optional::DenyServiceExternalIps),

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keelson_api_common::Attributes;
 use keelson_auth::Authorizer;
-use keelson_machinery::status::ApiError;
+use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::tree::{same, text};
 use serde_json::Value;
 use std::sync::Arc;
@@ -110,6 +110,40 @@ impl Plugin for Attestation {
         Err(request.forbidden(
             bundle,
             &format!("user not permitted to attest for signerName {signer:?}"),
+        ))
+    }
+}
+
+/// The rule that the response to a PodCertificateRequest needs the verb `sign` on its signer. No flag disables it.
+pub struct PodCertificateSigning(pub Arc<dyn Authorizer>);
+
+#[async_trait::async_trait]
+impl Plugin for PodCertificateSigning {
+    fn name(&self) -> &'static str {
+        "PodCertificateSigning"
+    }
+
+    async fn validate(&self, request: &Request<'_>, object: &Value) -> Result<(), ApiError> {
+        let Some(old) = request
+            .old
+            .filter(|_| request.is(GROUP, "podcertificaterequests", "status"))
+        else {
+            return Ok(());
+        };
+        let signer = text(&old["spec"]["signerName"]);
+        if same(&old["status"], &object["status"]) || is_permitted(&*self.0, request, signer, "sign").await {
+            return Ok(());
+        }
+        let reason = format!(
+            "User {:?} is not permitted to \"sign\" for signer {signer:?}",
+            request.user.name
+        );
+        let cause = FieldError::forbidden("spec.signerName", &reason);
+        Err(ApiError::invalid(
+            GROUP,
+            "PodCertificateRequest",
+            request.name,
+            &[cause],
         ))
     }
 }

@@ -79,6 +79,7 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("batch", "jobs") => &jobs::Job,
         ("certificates.k8s.io", "certificatesigningrequests") => &certificates::CertificateSigningRequest,
         ("certificates.k8s.io", "clustertrustbundles") => &crate::trust_bundles::ClusterTrustBundle,
+        ("certificates.k8s.io", "podcertificaterequests") => &crate::pod_certificates::PodCertificateRequest,
         ("coordination.k8s.io", "leases") => &plain::Lease,
         ("discovery.k8s.io", "endpointslices") => &network::EndpointSlice,
         ("events.k8s.io", "events") => &event::Event {

@@ -50,6 +50,7 @@ pub mod openapi;
 mod persistent_volumes;
 mod plain;
 mod pod;
+mod pod_certificates;
 mod policies;
 mod policy_expressions;
 pub mod printers;

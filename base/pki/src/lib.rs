@@ -10,6 +10,7 @@
 mod certificate;
 mod constraints;
 mod der;
+mod generate;
 mod issue;
 mod names;
 pub mod pem;
@@ -19,6 +20,7 @@ mod request;
 mod verify;
 
 pub use certificate::Certificate;
+pub use generate::KeyAlgorithm;
 pub use issue::{KeyUsage, Purpose, Template};
 pub use names::{AltName, Attribute, Name};
 pub use private_key::{KeyPair, PrivateKey};

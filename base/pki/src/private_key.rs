@@ -7,7 +7,7 @@ use p521::ecdsa::signature::Signer as _;
 use ring::rand::SystemRandom;
 use ring::signature::{self as fast, EcdsaKeyPair, Ed25519KeyPair, KeyPair as _, RsaKeyPair};
 use rsa::pkcs1::{DecodeRsaPrivateKey, EncodeRsaPrivateKey};
-use rsa::pkcs8::{DecodePrivateKey, EncodePrivateKey};
+use rsa::pkcs8::DecodePrivateKey;
 use rsa::rand_core::OsRng;
 use rsa::traits::PublicKeyParts;
 use std::path::Path;
@@ -48,9 +48,7 @@ impl PrivateKey {
 
     /// A new key on P-256 as PEM text in PKCS #8: the form in which a cluster's folder has the keys that only sign.
     pub fn generate_pkcs8() -> Result<String, String> {
-        let der = p256::SecretKey::random(&mut OsRng).to_pkcs8_der();
-        let der = der.map_err(|error| format!("generate a key: {error}"))?;
-        Ok(pem::encode("PRIVATE KEY", der.as_bytes()))
+        crate::KeyAlgorithm::P256.generate()
     }
 
     /// Reads the first private key of a file. An error names the file.

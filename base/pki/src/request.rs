@@ -25,7 +25,12 @@ impl Request {
             .next()
             .filter(|block| block.label == LABEL);
         let block = block.ok_or("PEM block type must be CERTIFICATE REQUEST")?;
-        let (_, parsed) = X509CertificationRequest::from_der(&block.der).map_err(|error| error.to_string())?;
+        Request::from_der(&block.der)
+    }
+
+    /// Reads a request in DER.
+    pub fn from_der(der: &[u8]) -> Result<Request, String> {
+        let (_, parsed) = X509CertificationRequest::from_der(der).map_err(|error| error.to_string())?;
         let (info, mut alt_names) = (&parsed.certification_request_info, Vec::new());
         // Parsers differ in which of two they take, and an approver must see what the signer sees.
         if info
@@ -70,10 +75,15 @@ impl Request {
 
     /// A new request, as PEM text.
     pub fn create(subject: &Name, alt_names: &[AltName], key: &PrivateKey) -> Result<String, String> {
+        Ok(pem::encode(LABEL, &Request::create_der(subject, alt_names, key)?))
+    }
+
+    /// Returns a new request in DER.
+    pub fn create_der(subject: &Name, alt_names: &[AltName], key: &PrivateKey) -> Result<Vec<u8>, String> {
         let attribute = alt_names_extension(alt_names, false)
             .map(|names| der::sequence(&[der::oid(EXTENSION_REQUEST), der::set(&[der::sequence(&[names])])]));
         let attributes = der::explicit(0, &attribute.unwrap_or_default());
         let info = der::sequence(&[der::integer(&[0]), subject.to_der(), key.public().to_der(), attributes]);
-        Ok(pem::encode(LABEL, &signed(info, key)?))
+        signed(info, key)
     }
 }

@@ -2,6 +2,7 @@
 pub mod approver;
 mod authority;
 pub mod cleaner;
+pub mod pod_request_cleaner;
 mod request;
 pub mod signer;
 #[cfg(test)]

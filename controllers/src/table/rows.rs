@@ -224,6 +224,14 @@ pub static CONTROLLERS: &[Controller] = &[
     .workers(1)
     .needs("--root-ca-file", |options| !options.root_ca_pem.is_empty())
     .behind(Gate::ClusterTrustBundle),
+    row(
+        "podcertificaterequest-cleaner-controller",
+        run!(certificates::pod_request_cleaner),
+    )
+    .account("podcertificaterequestcleaner")
+    .workers(1)
+    .starts_with(&["certificates.k8s.io/v1/podcertificaterequests"])
+    .behind(Gate::PodCertificateRequest),
     // Names only
     row("podgroup-protection-controller", Err(GATED)),
     row("resourcepoolstatusrequest-controller", Err(GATED)),
@@ -232,7 +240,6 @@ pub static CONTROLLERS: &[Controller] = &[
     row("cloud-node-lifecycle-controller", Err(CLOUD)).old("cloud-node-lifecycle"),
     row("storage-version-migrator-controller", Err(GATED)).old("svm"),
     row("device-taint-eviction-controller", Err(GATED)),
-    row("podcertificaterequest-cleaner-controller", Err(GATED)),
     row(
         "selinux-warning-controller",
         Err("it is not built, and off by default upstream"),

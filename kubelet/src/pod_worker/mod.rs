@@ -183,6 +183,7 @@ impl Worker {
         }
         self.agent.objects.set(&uid, &std::collections::BTreeSet::new());
         self.agent.tokens.forget(&uid);
+        self.agent.pod_certificates.forget(&uid);
         self.agent.trust_bundles.forget(&uid);
         self.agent.probes.forget_pod(&uid);
         self.agent.stats.forget(&uid);

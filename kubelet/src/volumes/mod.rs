@@ -10,6 +10,7 @@ mod host_path;
 pub mod inside;
 pub mod mounts;
 pub mod payload;
+pub mod pod_certificates;
 pub mod token;
 pub mod tree;
 pub mod trust_bundles;

@@ -10,8 +10,8 @@ use crate::{Error, Result};
 use bytes::Bytes;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
-    Container, DownwardAPIVolumeFile, KeyToPath, Pod, ProjectedVolumeSource, ServiceAccountTokenProjection, Volume,
-    VolumeMount,
+    Container, DownwardAPIVolumeFile, KeyToPath, Pod, PodCertificateProjection, ProjectedVolumeSource,
+    ServiceAccountTokenProjection, Volume, VolumeMount,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -90,7 +90,7 @@ impl<'a> Gatherer<'a> {
         } else if let Some(s) = &volume.downward_api {
             self.downward(s.items.as_deref(), s.default_mode.unwrap_or(MODE_DEFAULT))?;
         } else if let Some(s) = &volume.projected {
-            self.projected(s).await?;
+            self.projected(&volume.name, s).await?;
         }
         for (path, mount) in self.nested.remove(&*volume.name).unwrap_or_default() {
             // A single file that replaces one of the volume's has its mount point already.
@@ -104,9 +104,9 @@ impl<'a> Gatherer<'a> {
         Ok(std::mem::take(&mut self.out))
     }
 
-    async fn projected(&mut self, volume: &'a ProjectedVolumeSource) -> Result<()> {
+    async fn projected(&mut self, name: &str, volume: &'a ProjectedVolumeSource) -> Result<()> {
         let (mode, mut errors) = (volume.default_mode.unwrap_or(MODE_DEFAULT), Vec::new());
-        for source in volume.sources.iter().flatten() {
+        for (position, source) in volume.sources.iter().flatten().enumerate() {
             let outcome = if let Some(s) = &source.config_map {
                 let key = ObjectKey::new(Source::ConfigMap, self.pod.namespace(), &s.name);
                 self.keys(key, s.items.as_deref(), Some(mode), s.optional).await
@@ -120,8 +120,8 @@ impl<'a> Gatherer<'a> {
             } else if let Some(bundle) = &source.cluster_trust_bundle {
                 let certificates = self.agent.trust_bundles.get(self.pod.uid(), bundle).await;
                 certificates.and_then(|text| self.private_file(&bundle.path, text.into(), mode))
-            } else if source.pod_certificate.is_some() {
-                Err(Error::Config("podCertificate sources are not supported".into()))
+            } else if let Some(certificate) = &source.pod_certificate {
+                self.certificate(name, position, certificate, mode).await
             } else {
                 Ok(())
             };
@@ -135,6 +135,34 @@ impl<'a> Gatherer<'a> {
         } else {
             Err(Error::Config(crate::error::aggregate(errors)))
         }
+    }
+
+    async fn certificate(
+        &mut self,
+        volume: &str,
+        position: usize,
+        projection: &PodCertificateProjection,
+        mode: i32,
+    ) -> Result<()> {
+        let certificates = &self.agent.pod_certificates;
+        let credentials = certificates
+            .get(self.pod, (volume.into(), position), projection)
+            .await?;
+        self.out.renew_at = self.out.renew_at.into_iter().chain([credentials.renew_at]).min();
+        let key = credentials.key.expose();
+        for (path, text) in [
+            (
+                &projection.credential_bundle_path,
+                format!("{key}{}", credentials.chain),
+            ),
+            (&projection.key_path, key.to_owned()),
+            (&projection.certificate_chain_path, credentials.chain.clone()),
+        ] {
+            if let Some(path) = path {
+                self.private_file(path, text.into(), mode)?;
+            }
+        }
+        Ok(())
     }
 
     async fn token(&mut self, projection: &ServiceAccountTokenProjection, mode: i32) -> Result<()> {

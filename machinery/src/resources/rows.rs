@@ -135,6 +135,10 @@ const TRUST_BUNDLES: Row = row(CERTS, "v1", "clustertrustbundles", "ClusterTrust
     .cluster()
     .stored_as(CERTS, "v1beta1")
     .behind(Gate::ClusterTrustBundle);
+const POD_CERTIFICATES: Row = row(CERTS, "v1", "podcertificaterequests", "PodCertificateRequest")
+    .with(&[own("status", CERTS, "v1", "PodCertificateRequest")])
+    .stored_as(CERTS, "v1beta1")
+    .behind(Gate::PodCertificateRequest);
 
 pub(super) const ROWS: &[Row] = &[
     row("", "v1", "bindings", "Binding").verbs(CREATE).stored_at(""),
@@ -286,6 +290,8 @@ pub(super) const ROWS: &[Row] = &[
         ]),
     TRUST_BUNDLES,
     TRUST_BUNDLES.stored_form(),
+    POD_CERTIFICATES,
+    POD_CERTIFICATES.stored_form(),
     row(NET, "v1", "ingressclasses", "IngressClass").cluster(),
     row(NET, "v1", "ingresses", "Ingress")
         .short(&["ing"])

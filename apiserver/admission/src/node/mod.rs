@@ -1,6 +1,7 @@
 //! NodeRestriction and TaintNodesByCondition: what a kubelet may write, where only the object tells
 //! (upstream: plugin/pkg/admission/noderestriction, nodetaint). What the request alone tells is the Node authorizer's.
 pub(super) mod labels;
+mod pod_certificate;
 mod pods;
 mod token;
 
@@ -196,9 +197,7 @@ impl Plugin for Restriction {
             ("", "nodes") => write.own_node(),
             ("", "persistentvolumeclaims") => write.claim_status(),
             ("", "serviceaccounts") if r.subresource == "token" => self.token(&write).await,
-            ("certificates.k8s.io", "podcertificaterequests") => {
-                write.refuse("PodCertificateRequest feature gate is disabled")
-            }
+            ("certificates.k8s.io", "podcertificaterequests") => self.pod_certificate(&write).await,
             ("certificates.k8s.io", "certificatesigningrequests") => write.certificate_request(),
             ("coordination.k8s.io", "leases") => write.lease(),
             ("storage.k8s.io", "csinodes") => write.named_after_the_node("CSINode"),

@@ -45,6 +45,18 @@ pub struct Node {
 /// `Err` is no opinion, with the reason.
 type Opinion = Result<(), String>;
 
+fn pod_certificate_request(attributes: &Attributes, node: &str) -> Opinion {
+    match (attributes.subresource.as_str(), attributes.verb.as_str()) {
+        // NodeRestriction checks what it creates.
+        ("", "create") => Ok(()),
+        ("", "list" | "watch") => unless(
+            attributes.fields.requires("spec.nodeName") == Some(node),
+            "can only list/watch podcertificaterequests with nodeName field selector",
+        ),
+        _ => Err(String::new()),
+    }
+}
+
 fn unless(met: bool, reason: impl Into<String>) -> Opinion {
     if met { Ok(()) } else { Err(reason.into()) }
 }
@@ -131,7 +143,7 @@ impl Node {
             ("resource.k8s.io", "resourceslices") => self.slice(a, node),
             ("", "nodes") => own_node(a, node),
             ("", "pods") => self.pod(a, node),
-            ("certificates.k8s.io", "podcertificaterequests") => Err(String::new()),
+            ("certificates.k8s.io", "podcertificaterequests") => pod_certificate_request(a, node),
             _ => by_role(a),
         }
     }

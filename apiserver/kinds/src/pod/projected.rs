@@ -1,8 +1,8 @@
 //! Files that a pod is given about itself and from several sources at once (upstream: validateProjectionSources).
 use super::super::field::{Errors, Field};
-use super::super::names;
 use super::env::{field_ref, resource_field_ref};
 use super::volumes::{key_to_path, mode, own_path};
+use crate::{certificates, pod_certificates};
 use std::collections::HashSet;
 
 const SOURCES: [&str; 6] = [
@@ -116,10 +116,18 @@ fn trust_bundle(bundle: &Field, errors: &mut Errors) {
 const CERTIFICATE_PATHS: [&str; 3] = ["credentialBundlePath", "keyPath", "certificateChainPath"];
 
 fn pod_certificate(certificate: &Field, errors: &mut Errors) {
-    names::domain_prefixed_path(&certificate.at("signerName"), errors);
-    certificate.at("keyType").one_of(&KEY_TYPES, errors);
+    certificates::signer_name(&certificate.at("signerName"), errors);
+    pod_certificates::user_annotations(&certificate.at("userAnnotations"), errors);
+    certificate.at("keyType").supported(&KEY_TYPES, errors);
     let seconds = certificate.at("maxExpirationSeconds");
     seconds.at_least(3600, "if provided, maxExpirationSeconds must be >= 3600", errors);
+    let longest = pod_certificates::lifetime_seconds_max(certificate.at("signerName").text());
+    if seconds.int() > Some(longest) {
+        seconds.invalid(
+            &format!("if provided, maxExpirationSeconds must be <= {longest}"),
+            errors,
+        );
+    }
     for path in CERTIFICATE_PATHS {
         own_path(&certificate.at(path), errors);
     }

@@ -54,3 +54,12 @@ pub(super) fn signing_request(o: &Value, now: Timestamp) -> Row {
 pub(super) fn trust_bundle(bundle: &Value, _now: Timestamp) -> Row {
     Row::of(vec![name(bundle), or(&bundle["spec"]["signerName"], "<none>").into()])
 }
+
+pub(super) fn pod_certificate_request(request: &Value, _now: Timestamp) -> Row {
+    let spec = &request["spec"];
+    let mut cells = vec![name(request)];
+    cells.extend(["podName", "serviceAccountName", "nodeName", "signerName"].map(|key| Value::from(text(&spec[key]))));
+    cells.push(or(&request["status"]["conditions"][0]["type"], "Pending").into());
+    cells.push(super::labels(&spec["unverifiedUserAnnotations"]).into());
+    Row::of(cells)
+}

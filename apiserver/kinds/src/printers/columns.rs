@@ -199,6 +199,10 @@ fn rest(group: &str, plural: &str) -> (&'static [Column], Print) {
         ("certificates.k8s.io", "clustertrustbundles") => {
             row!(access::trust_bundle; NAME, f("SignerName", "spec.signerName"))
         }
+        ("certificates.k8s.io", "podcertificaterequests") => row!(access::pod_certificate_request; NAME,
+            f("PodName", "spec.podName"), f("ServiceAccountName", "spec.serviceAccountName"),
+            f("NodeName", "spec.nodeName"), f("SignerName", "spec.signerName"), f("State", "status.conditions"),
+            f("UnverifiedUserAnnotations", "spec.unverifiedUserAnnotations")),
         ("coordination.k8s.io", "leases") => row!(other::lease; NAME, f("Holder", "spec.holderIdentity"), AGE),
         ("scheduling.k8s.io", "priorityclasses") => row!(other::priority_class; NAME, i("Value", "value"),
             b("Global-Default", "globalDefault"), AGE, f("PreemptionPolicy", "preemptionPolicy").wide()),

@@ -66,6 +66,7 @@ pub fn reset_fields(kind: &Kind, subresource: &str) -> Reset<'static> {
         ("status", "admissionregistration.k8s.io" | "flowcontrol.apiserver.k8s.io", _)
         | ("status", "apiextensions.k8s.io" | "apiregistration.k8s.io", _)
         | ("status", "resource.k8s.io", "resourceclaims")
+        | ("status", "certificates.k8s.io", "podcertificaterequests")
         | ("status", "storage.k8s.io", "volumeattachments") => ALL_BUT_STATUS,
         ("status", "networking.k8s.io", "servicecidrs") => Reset::Nothing,
         ("status", ..) => SPEC,
