@@ -41,6 +41,7 @@ mod rootca;
 mod serviceaccount;
 mod servicecidr;
 mod statefulset;
+mod storagemigration;
 mod storageversiongc;
 mod table;
 mod tainteviction;

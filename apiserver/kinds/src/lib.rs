@@ -60,6 +60,7 @@ mod resource_names;
 pub mod service;
 pub mod standard;
 mod storage;
+mod storage_migration;
 pub mod stored;
 mod trust_bundles;
 pub mod unstructured;

@@ -29,7 +29,7 @@ const COMPUTED_PRIORITY: Priority = Priority {
 };
 
 /// Upstream: cmd/kube-apiserver/app/aggregator.go and pkg/controlplane/apiserver/aggregator.go.
-const BUILT_IN: [(&str, &str, i64, i64); 23] = [
+const BUILT_IN: [(&str, &str, i64, i64); 24] = [
     // Before all others: an APIService may not have this priority.
     ("apiregistration.k8s.io", "v1", 20_001, 0),
     ("", "v1", 18_000, 1),
@@ -54,6 +54,7 @@ const BUILT_IN: [(&str, &str, i64, i64); 23] = [
     ("discovery.k8s.io", "v1", 16_200, 15),
     ("resource.k8s.io", "v1", 16_200, 21),
     ("flowcontrol.apiserver.k8s.io", "v1", 16_100, 21),
+    ("storagemigration.k8s.io", "v1", 15_800, 15),
 ];
 
 /// `None` for what is not built in.

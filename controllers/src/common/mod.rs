@@ -2,6 +2,7 @@
 pub mod batching;
 pub mod bounded;
 pub mod by_label;
+pub mod conditions;
 pub mod definition;
 pub mod discovery;
 pub mod expectations;

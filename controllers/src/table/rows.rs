@@ -232,13 +232,17 @@ pub static CONTROLLERS: &[Controller] = &[
     .workers(1)
     .starts_with(&["certificates.k8s.io/v1/podcertificaterequests"])
     .behind(Gate::PodCertificateRequest),
+    row("storage-version-migrator-controller", run!(storagemigration))
+        .old("svm")
+        .workers(2)
+        .starts_with(&["storagemigration.k8s.io/v1/storageversionmigrations"])
+        .behind(Gate::StorageVersionMigrator),
     // Names only
     row("podgroup-protection-controller", Err(GATED)),
     row("resourcepoolstatusrequest-controller", Err(GATED)),
     row("service-lb-controller", Err(CLOUD)).old("service"),
     row("node-route-controller", Err(CLOUD)).old("route"),
     row("cloud-node-lifecycle-controller", Err(CLOUD)).old("cloud-node-lifecycle"),
-    row("storage-version-migrator-controller", Err(GATED)).old("svm"),
     row("device-taint-eviction-controller", Err(GATED)),
     row(
         "selinux-warning-controller",

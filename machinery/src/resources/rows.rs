@@ -119,6 +119,7 @@ const NET: &str = "networking.k8s.io";
 const RBAC: &str = "rbac.authorization.k8s.io";
 const DRA: &str = "resource.k8s.io";
 const STORAGE: &str = "storage.k8s.io";
+const MIGRATION: &str = "storagemigration.k8s.io";
 const CERTS: &str = "certificates.k8s.io";
 
 /// Upstream 1.37 stores these as v1, and reads both. v1beta1 lets a cluster return to 1.35 without a migration.
@@ -139,6 +140,11 @@ const POD_CERTIFICATES: Row = row(CERTS, "v1", "podcertificaterequests", "PodCer
     .with(&[own("status", CERTS, "v1", "PodCertificateRequest")])
     .stored_as(CERTS, "v1beta1")
     .behind(Gate::PodCertificateRequest);
+const MIGRATIONS: Row = row(MIGRATION, "v1", "storageversionmigrations", "StorageVersionMigration")
+    .cluster()
+    .with(&[own("status", MIGRATION, "v1", "StorageVersionMigration")])
+    .stored_as(MIGRATION, "v1beta1")
+    .behind(Gate::StorageVersionMigrator);
 
 pub(super) const ROWS: &[Row] = &[
     row("", "v1", "bindings", "Binding").verbs(CREATE).stored_at(""),
@@ -379,6 +385,8 @@ pub(super) const ROWS: &[Row] = &[
     row(DRA, "v1", "resourceclaims", "ResourceClaim").with(&[own("status", DRA, "v1", "ResourceClaim")]),
     row(DRA, "v1", "resourceclaimtemplates", "ResourceClaimTemplate"),
     row(DRA, "v1", "resourceslices", "ResourceSlice").cluster(),
+    MIGRATIONS,
+    MIGRATIONS.stored_form(),
     row(FLOW, "v1", "flowschemas", "FlowSchema")
         .cluster()
         .with(&[own("status", FLOW, "v1", "FlowSchema")]),

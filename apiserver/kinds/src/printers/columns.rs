@@ -203,6 +203,8 @@ fn rest(group: &str, plural: &str) -> (&'static [Column], Print) {
             f("PodName", "spec.podName"), f("ServiceAccountName", "spec.serviceAccountName"),
             f("NodeName", "spec.nodeName"), f("SignerName", "spec.signerName"), f("State", "status.conditions"),
             f("UnverifiedUserAnnotations", "spec.unverifiedUserAnnotations")),
+        ("storagemigration.k8s.io", "storageversionmigrations") => row!(other::storage_migration; NAME,
+            f("Resource", "spec.resource"), f("Status", "status.conditions")),
         ("coordination.k8s.io", "leases") => row!(other::lease; NAME, f("Holder", "spec.holderIdentity"), AGE),
         ("scheduling.k8s.io", "priorityclasses") => row!(other::priority_class; NAME, i("Value", "value"),
             b("Global-Default", "globalDefault"), AGE, f("PreemptionPolicy", "preemptionPolicy").wide()),

@@ -192,3 +192,20 @@ pub(super) fn api_service(o: &Value, now: Timestamp) -> Row {
     };
     Row::of(vec![name(o), service.into(), available.into(), created_since(o, now)])
 }
+
+pub(super) fn storage_migration(migration: &Value, _now: Timestamp) -> Row {
+    let resource = ["resource", "group"]
+        .map(|key| text(&migration["spec"]["resource"][key]))
+        .join(".");
+    let holding = items(&migration["status"]["conditions"])
+        .iter()
+        .filter(|condition| condition["status"] == "True");
+    let state = holding
+        .map(|condition| text(&condition["type"]))
+        .rfind(|kind| ["Running", "Succeeded", "Failed"].contains(kind));
+    Row::of(vec![
+        name(migration),
+        resource.trim_end_matches('.').into(),
+        state.unwrap_or("Unknown").into(),
+    ])
+}

@@ -67,6 +67,7 @@ pub fn reset_fields(kind: &Kind, subresource: &str) -> Reset<'static> {
         | ("status", "apiextensions.k8s.io" | "apiregistration.k8s.io", _)
         | ("status", "resource.k8s.io", "resourceclaims")
         | ("status", "certificates.k8s.io", "podcertificaterequests")
+        | ("status", "storagemigration.k8s.io", _)
         | ("status", "storage.k8s.io", "volumeattachments") => ALL_BUT_STATUS,
         ("status", "networking.k8s.io", "servicecidrs") => Reset::Nothing,
         ("status", ..) => SPEC,
