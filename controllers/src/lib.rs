@@ -17,6 +17,7 @@ mod common;
 mod cronjob;
 mod daemonset;
 mod deployment;
+mod devicetainteviction;
 mod disruption;
 mod endpoints;
 mod endpointslice;

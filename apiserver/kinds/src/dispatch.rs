@@ -81,6 +81,7 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("certificates.k8s.io", "clustertrustbundles") => &crate::trust_bundles::ClusterTrustBundle,
         ("certificates.k8s.io", "podcertificaterequests") => &crate::pod_certificates::PodCertificateRequest,
         ("storagemigration.k8s.io", "storageversionmigrations") => &crate::storage_migration::StorageVersionMigration,
+        ("resource.k8s.io", "devicetaintrules") => &devices::DeviceTaintRule,
         ("coordination.k8s.io", "leases") => &plain::Lease,
         ("discovery.k8s.io", "endpointslices") => &network::EndpointSlice,
         ("events.k8s.io", "events") => &event::Event {

@@ -53,6 +53,25 @@ pub fn namespace_terminating(e: &Error) -> bool {
     }
 }
 
+/// Gives a pod the condition DisruptionTarget, and deletes it. A pod that is gone or replaced is left alone.
+pub async fn evict_pod(api: &Api<SlimPod>, pod: &SlimPod, reason: &str, message: &str) -> Result<(), super::Error> {
+    let condition = super::pods::disruption_target(pod, reason, message);
+    let patch = serde_json::json!({"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}});
+    match api
+        .patch_status(
+            pod.name(),
+            &Default::default(),
+            &keelson_client::Patch::Strategic(patch),
+        )
+        .await
+    {
+        Ok(_) => drop(delete_pod(api, pod).await?),
+        Err(error) if error.is_not_found() || error.is_conflict() => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
+
 /// Deletes `pod`, and no later pod of its name. Returns false if it was gone already.
 pub async fn delete_pod(api: &Api<SlimPod>, pod: &SlimPod) -> Result<bool, Error> {
     let params = DeleteParams {

@@ -14,7 +14,7 @@ macro_rules! run {
 }
 
 const CLOUD: &str = "a cloud-controller-manager runs it";
-const GATED: &str = "its feature is not built";
+const GATED: &str = "its feature is off by default";
 
 /// Every controller that kube-controller-manager knows by name.
 pub static CONTROLLERS: &[Controller] = &[
@@ -237,13 +237,15 @@ pub static CONTROLLERS: &[Controller] = &[
         .workers(2)
         .starts_with(&["storagemigration.k8s.io/v1/storageversionmigrations"])
         .behind(Gate::StorageVersionMigrator),
+    row("device-taint-eviction-controller", run!(devicetainteviction))
+        .flag("concurrent-device-taint-eviction-syncs")
+        .behind(Gate::DRADeviceTaints),
     // Names only
     row("podgroup-protection-controller", Err(GATED)),
     row("resourcepoolstatusrequest-controller", Err(GATED)),
     row("service-lb-controller", Err(CLOUD)).old("service"),
     row("node-route-controller", Err(CLOUD)).old("route"),
     row("cloud-node-lifecycle-controller", Err(CLOUD)).old("cloud-node-lifecycle"),
-    row("device-taint-eviction-controller", Err(GATED)),
     row(
         "selinux-warning-controller",
         Err("it is not built, and off by default upstream"),

@@ -1,15 +1,14 @@
 //! Deletes pods from nodes whose NoExecute taints they do not tolerate, or no longer.
 use crate::common::keyed::{Reconcile, serve};
-use crate::common::pod_control::delete_pod;
-use crate::common::pods::{disruption_target, node_name};
+use crate::common::pod_control::evict_pod;
+use crate::common::pods::node_name;
 use crate::common::taints::{taints, tolerates};
 use crate::common::{Context, Outcome, key};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
 use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
-use keelson_client::{Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{Event, ObjectExt, Store, WorkQueue};
 use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
-use serde_json::json;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
@@ -122,16 +121,7 @@ impl Controller {
         self.ctx.event(pod, "Normal", "TaintManagerEviction", message);
         let api = self.ctx.api_beside::<SlimPod>(pod);
         let why = "Taint manager: deleting due to NoExecute taint";
-        let condition = disruption_target(pod, "DeletionByTaintManager", why);
-        let patch = json!({"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}});
-        let marked = api
-            .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
-            .await;
-        match marked {
-            Ok(_) => drop(delete_pod(&api, pod).await?),
-            Err(e) if e.is_not_found() || e.is_conflict() => {}
-            Err(e) => return Err(e.into()),
-        }
+        evict_pod(&api, pod, "DeletionByTaintManager", why).await?;
         self.running.lock().remove(k);
         Ok(None)
     }
@@ -187,7 +177,7 @@ impl Reconcile for Controller {
 mod tests {
     use super::*;
     use crate::common::rig::Rig;
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     #[test]
     fn the_shortest_of_the_first_matching_tolerations_decides() {

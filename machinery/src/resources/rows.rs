@@ -145,6 +145,11 @@ const MIGRATIONS: Row = row(MIGRATION, "v1", "storageversionmigrations", "Storag
     .with(&[own("status", MIGRATION, "v1", "StorageVersionMigration")])
     .stored_as(MIGRATION, "v1beta1")
     .behind(Gate::StorageVersionMigrator);
+const TAINT_RULES: Row = row(DRA, "v1", "devicetaintrules", "DeviceTaintRule")
+    .cluster()
+    .with(&[own("status", DRA, "v1", "DeviceTaintRule")])
+    .stored_as(DRA, "v1beta2")
+    .behind(Gate::DRADeviceTaintRules);
 
 pub(super) const ROWS: &[Row] = &[
     row("", "v1", "bindings", "Binding").verbs(CREATE).stored_at(""),
@@ -382,6 +387,8 @@ pub(super) const ROWS: &[Row] = &[
     row("node.k8s.io", "v1", "runtimeclasses", "RuntimeClass").cluster(),
     row("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice"),
     row(DRA, "v1", "deviceclasses", "DeviceClass").cluster(),
+    TAINT_RULES,
+    TAINT_RULES.stored_form(),
     row(DRA, "v1", "resourceclaims", "ResourceClaim").with(&[own("status", DRA, "v1", "ResourceClaim")]),
     row(DRA, "v1", "resourceclaimtemplates", "ResourceClaimTemplate"),
     row(DRA, "v1", "resourceslices", "ResourceSlice").cluster(),

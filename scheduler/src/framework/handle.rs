@@ -1,6 +1,7 @@
 //! What a plugin is built with: the client, and local copies of the objects that it reads.
 use super::ClusterEvent;
 use keelson_client::Client;
+use keelson_upstream::Features;
 use parking_lot::{Mutex, RwLock};
 use serde::de::DeserializeOwned;
 use std::any::Any;
@@ -25,15 +26,17 @@ pub trait Kind: DeserializeOwned + PartialEq + Send + Sync + 'static {
 /// One is shared by all profiles.
 #[derive(Default)]
 pub struct Handle {
+    pub features: Features,
     client: Option<Client>,
     feeds: Mutex<Vec<Arc<Feed>>>,
     shared: Mutex<Vec<Object>>,
 }
 
 impl Handle {
-    pub(crate) fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Option<Client>, features: Features) -> Self {
         Handle {
-            client: Some(client),
+            client,
+            features,
             ..Handle::default()
         }
     }

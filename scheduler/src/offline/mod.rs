@@ -12,6 +12,7 @@ pub use explain::{Explanation, NodeRejection, NodeReport, Preemption};
 use futures::executor::block_on;
 use keelson_client::Client;
 use keelson_client::reflector::{Sink, Unreadable};
+use keelson_upstream::{Features, KubernetesVersion};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -49,12 +50,12 @@ impl Simulator {
             Some(text) => Config::parse(text, DEFAULT_SCHEDULER),
             None => Config::default_for(DEFAULT_SCHEDULER),
         };
-        config.map(Self::with)
+        config.map(|config| Self::with(config, Features::default()))
     }
 
-    fn with(mut config: Config) -> Self {
+    fn with(mut config: Config, features: Features) -> Self {
         config.extenders.clear();
-        let handle = Handle::default();
+        let handle = Handle::new(None, features);
         Simulator {
             cluster: Cluster::default(),
             profiles: crate::plugins::profiles(&config, &handle),
@@ -67,14 +68,24 @@ impl Simulator {
 
     /// A copy of a live cluster. The client needs to list what the scheduler lists.
     pub async fn of_cluster(client: &Client, config: Option<&Path>) -> Result<Self, Error> {
-        let mut simulator = Self::with(Config::load(config, DEFAULT_SCHEDULER)?);
+        let config = Config::load(config, DEFAULT_SCHEDULER)?;
+        let version = keelson_client::untyped::send(client, Default::default(), "/version", None).await?;
+        let minor = version["minor"]
+            .as_str()
+            .and_then(|minor| minor.trim_end_matches('+').parse().ok());
+        let features = Features::new(minor.map_or(KubernetesVersion::DEFAULT, KubernetesVersion::nearest));
+        let mut simulator = Self::with(config, features);
         let mut kinds = vec![("Node", watch::NODES), ("Pod", watch::PODS)];
         kinds.extend(simulator.feeds.iter().map(|feed| (feed.kind, feed.path)));
         kinds.sort_unstable();
         kinds.dedup();
         for (kind, path) in kinds {
             let mut sink = Copier(&mut simulator, kind);
-            watch::reflector(client.clone(), path).list_once(&mut sink).await?;
+            match watch::reflector(client.clone(), path).list_once(&mut sink).await {
+                // The gate of this kind is off.
+                Err(error) if error.is_not_found() => {}
+                listed => drop(listed?),
+            }
         }
         Ok(simulator)
     }

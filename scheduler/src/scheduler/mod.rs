@@ -71,7 +71,7 @@ pub async fn run(config: &Config, options: &Options, client: Client, leadership:
     let _end = stop.clone().drop_guard();
     // A process that was paused past its Lease must not write what it decided before.
     let client = leadership.guard(client);
-    let handle = Handle::new(client.clone());
+    let handle = Handle::new(Some(client.clone()), options.features);
     let profiles = crate::plugins::profiles(config, &handle);
 
     let (sender, updates) = mpsc::channel(BATCHES_WAITING_MAX);

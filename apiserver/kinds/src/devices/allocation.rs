@@ -77,6 +77,7 @@ fn new_allocation(allocation: &Field, requests: &Value, errors: &mut Errors) {
     list(&devices.at("results"), ITEMS_MAX, errors, &|result, errors| {
         request_name(&result.at("request"), requests, errors);
         device_name(result, errors);
+        super::taints::tolerations(&result.at("tolerations"), errors);
     });
     // The class and the claim each bring their configurations.
     list(&devices.at("config"), 2 * ITEMS_MAX, errors, &|config, errors| {

@@ -132,4 +132,5 @@ fn device(asked: &Field, errors: &mut Errors) {
         "ExactCount" => {}
         _ => mode.not_supported(&["All", "ExactCount"], errors),
     }
+    super::taints::tolerations(&asked.at("tolerations"), errors);
 }

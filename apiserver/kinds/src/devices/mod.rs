@@ -3,10 +3,12 @@ mod allocation;
 mod claim;
 mod class;
 mod slice;
+mod taints;
 
 pub use claim::{ResourceClaim, ResourceClaimTemplate};
 pub use class::DeviceClass;
 pub use slice::ResourceSlice;
+pub use taints::DeviceTaintRule;
 
 use super::field::{Errors, Field};
 use super::names;

@@ -12,12 +12,17 @@ const ONE_PLACE: &str = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, 
 pub struct ResourceSlice;
 
 impl Strategy for ResourceSlice {
+    fn complete(&self, slice: &mut Value) {
+        super::taints::set_times(slice);
+    }
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         names::csi_driver(&spec.at("driver"), e);
         pool(&spec.at("pool"), e);
         nodes(&spec, e);
-        set(&spec.at("devices"), "name", DEVICES_MAX, e, &device);
+        let has_taints = spec.at("devices").items().any(|device| device.at("taints").len() > 0);
+        let devices_max = if has_taints { DEVICES_MAX / 2 } else { DEVICES_MAX };
+        set(&spec.at("devices"), "name", devices_max, e, &device);
     }
     fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         self.validate(c, root, e);
@@ -85,6 +90,7 @@ fn nodes(spec: &Field, errors: &mut Errors) {
 
 fn device(device: &Field, errors: &mut Errors) {
     label(&device.at("name"), errors);
+    super::taints::taints(&device.at("taints"), errors);
     let (attributes, capacity) = (device.at("attributes"), device.at("capacity"));
     let count = attributes.len() + capacity.len();
     if count > ITEMS_MAX {

@@ -140,6 +140,9 @@ fn workload(group: &str, plural: &str) -> (&'static [Column], Print) {
 
 fn devices(plural: &str) -> (&'static [Column], Print) {
     match plural {
+        "devicetaintrules" => row!(other::device_taint_rule; NAME,
+            f("Key", "spec.taint.key"), f("Value", "spec.taint.value"), f("Effect", "spec.taint.effect"),
+            f("TimeAdded", "spec.taint.timeAdded"), AGE),
         "storageclasses" => row!(storage::class; NAME, f("Provisioner", "provisioner"),
             f("ReclaimPolicy", "reclaimPolicy"), f("VolumeBindingMode", "volumeBindingMode"),
             f("AllowVolumeExpansion", "allowVolumeExpansion"), AGE),

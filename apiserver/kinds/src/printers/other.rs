@@ -209,3 +209,12 @@ pub(super) fn storage_migration(migration: &Value, _now: Timestamp) -> Row {
         state.unwrap_or("Unknown").into(),
     ])
 }
+
+pub(super) fn device_taint_rule(rule: &Value, now: Timestamp) -> Row {
+    let taint = &rule["spec"]["taint"];
+    let mut cells = vec![name(rule)];
+    cells.extend(["key", "value", "effect"].map(|key| Value::from(text(&taint[key]))));
+    cells.push(super::age::since(&taint["timeAdded"], now).into());
+    cells.push(created_since(rule, now));
+    Row::of(cells)
+}

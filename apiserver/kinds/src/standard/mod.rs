@@ -30,7 +30,10 @@ pub fn counts_generations(group: &str, plural: &str) -> bool {
             | ("flowcontrol.apiserver.k8s.io", _)
             | ("admissionregistration.k8s.io", _)
             | ("apiextensions.k8s.io", _)
-            | ("resource.k8s.io", "resourceslices" | "deviceclasses")
+            | (
+                "resource.k8s.io",
+                "resourceslices" | "deviceclasses" | "devicetaintrules"
+            )
             | ("storage.k8s.io", "csidrivers")
     )
 }
@@ -65,7 +68,7 @@ pub fn reset_fields(kind: &Kind, subresource: &str) -> Reset<'static> {
         ]),
         ("status", "admissionregistration.k8s.io" | "flowcontrol.apiserver.k8s.io", _)
         | ("status", "apiextensions.k8s.io" | "apiregistration.k8s.io", _)
-        | ("status", "resource.k8s.io", "resourceclaims")
+        | ("status", "resource.k8s.io", "resourceclaims" | "devicetaintrules")
         | ("status", "certificates.k8s.io", "podcertificaterequests")
         | ("status", "storagemigration.k8s.io", _)
         | ("status", "storage.k8s.io", "volumeattachments") => ALL_BUT_STATUS,

@@ -39,11 +39,6 @@ impl Flags for Table {
         ("pv-recycler-pod-template-filepath-hostpath", false, Idle(PLUGINS)),
         ("pv-recycler-pod-template-filepath-nfs", false, Idle(PLUGINS)),
         ("pv-recycler-timeout-increment-hostpath", false, Idle(PLUGINS)),
-        (
-            "concurrent-device-taint-eviction-syncs",
-            false,
-            Idle("devices have no taints"),
-        ),
         ("controller-shutdown-timeout", false, Idle(AT_ONCE)),
         ("controller-start-interval", false, Idle(AT_ONCE)),
         ("max-endpoints-per-slice", false, Idle("a slice holds 100")),

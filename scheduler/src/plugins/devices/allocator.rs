@@ -124,6 +124,7 @@ impl<'a> Search<'a> {
             .devices
             .iter()
             .filter(|device| wants_all || wish.admin_access || !device.in_use)
+            .filter(|device| wants_all || device.admits(&wish.tolerations))
         {
             self.check_limits()?;
             matches.extend(
@@ -200,6 +201,9 @@ impl<'a> Search<'a> {
 
     /// Administrative access shares a device with other claims.
     fn is_free(&self, wish: &Wish, device: &Device) -> bool {
+        if !device.admits(&wish.tolerations) {
+            return false;
+        }
         let mut users = self.chosen.iter().filter(|(_, chosen)| std::ptr::eq(*chosen, device));
         match wish.admin_access {
             true => users.all(|(other, _)| !other.is_of(&wish.claim)),

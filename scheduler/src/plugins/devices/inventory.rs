@@ -1,7 +1,9 @@
 //! Which devices a node can reach, and which of them are taken.
-use super::kinds::{ResourceClaim, ResourceSlice};
-use crate::framework::{Handle, Node, NodeSelector};
+use super::kinds::{DeviceTaintRule, ResourceClaim, ResourceSlice};
+use crate::framework::{Handle, Node, NodeSelector, Store};
 use crate::plugins::stored::{Index, Meta};
+use keelson_pods::device_taints;
+use keelson_upstream::Gate;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -15,9 +17,19 @@ pub struct Device {
     pub slice: Arc<ResourceSlice>,
     position: usize,
     pub in_use: bool,
+    /// Its own taints, and those of the rules that select it.
+    taints: Vec<Value>,
 }
 
 impl Device {
+    /// Returns whether a request with these tolerations may get it.
+    pub fn admits(&self, tolerations: &[Value]) -> bool {
+        !self
+            .taints
+            .iter()
+            .any(|taint| device_taints::prevents_allocation(taint, tolerations))
+    }
+
     pub fn json(&self) -> &Value {
         &self.slice.spec.devices[self.position]
     }
@@ -100,6 +112,9 @@ pub struct Inventory {
     by_node: Index<ResourceSlice>,
     by_pool: Index<ResourceSlice>,
     ledger: Arc<Mutex<Ledger>>,
+    has_taints: bool,
+    /// It is `None` while the gate of the rules is off.
+    rules: Option<Store<DeviceTaintRule>>,
 }
 
 impl Inventory {
@@ -113,6 +128,8 @@ impl Inventory {
             by_node: Index::new(&slices, |slice| slice.spec.node_name.clone()),
             by_pool: Index::new(&slices, ResourceSlice::pool_id),
             ledger,
+            has_taints: handle.features.has(Gate::DRADeviceTaints),
+            rules: handle.features.has(Gate::DRADeviceTaintRules).then(|| handle.store()),
         }
     }
 
@@ -158,6 +175,7 @@ impl Inventory {
                 return;
             }
         }
+        let rules = self.rules.as_ref().map(Store::list).unwrap_or_default();
         let (ledger, mut names, before) = (self.ledger.lock(), HashSet::new(), found.devices.len());
         for slice in &slices {
             for (position, device) in slice.spec.devices.iter().enumerate() {
@@ -168,13 +186,25 @@ impl Inventory {
                     return;
                 }
                 let id = format!("{pool}/{name}");
-                // Partitionable devices are off in Kubernetes 1.35.
+                let own_taints = device["taints"]
+                    .as_array()
+                    .filter(|_| self.has_taints)
+                    .into_iter()
+                    .flatten();
+                let selecting = rules
+                    .iter()
+                    .filter(|rule| device_taints::selects(&rule.spec, &slice.spec.driver, &slice.spec.pool.name, name));
+                // Partitionable devices are not built.
                 if device.get("consumesCounters").is_none() {
                     found.devices.push(Device {
                         in_use: ledger.holders.contains_key(&id),
                         id,
                         slice: slice.clone(),
                         position,
+                        taints: own_taints
+                            .chain(selecting.map(|rule| &rule.spec["taint"]))
+                            .cloned()
+                            .collect(),
                     });
                 }
             }

@@ -8,6 +8,7 @@ kinds! {
     ResourceClaim at "/apis/resource.k8s.io/v1/resourceclaims",
     ResourceSlice at "/apis/resource.k8s.io/v1/resourceslices",
     DeviceClass at "/apis/resource.k8s.io/v1/deviceclasses",
+    DeviceTaintRule at "/apis/resource.k8s.io/v1/devicetaintrules",
 }
 
 api_structs! {
@@ -41,6 +42,11 @@ api_structs! {
         pub allocation_mode: String,
         pub count: Option<usize>,
         pub admin_access: bool,
+        pub tolerations: Vec<Value>,
+    }
+
+    pub struct DeviceTaintRule {
+        pub spec: Value,
     }
 
     pub struct Selector {

@@ -15,7 +15,7 @@ use crate::framework::{
 use allocator::Solution;
 use async_trait::async_trait;
 use inventory::Inventory;
-use kinds::{DeviceClass, ResourceClaim, ResourceSlice};
+use kinds::{DeviceClass, DeviceTaintRule, ResourceClaim, ResourceSlice};
 use parking_lot::Mutex;
 use requests::{Compiler, Request};
 use serde_json::Value;
@@ -127,6 +127,7 @@ impl Plugin for DynamicResources {
         }
         changes_topology(event)
             || event.object::<ResourceSlice>().is_some()
+            || event.object::<DeviceTaintRule>().is_some()
             || written::<DeviceClass>(event).is_some()
             || matches!(event, ClusterEvent::AssignedPodRemoved(other) if !other.resource_claims().is_empty())
     }

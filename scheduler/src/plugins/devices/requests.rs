@@ -24,6 +24,7 @@ pub struct Wish {
     /// `None` asks for all devices that match.
     pub count: Option<usize>,
     pub admin_access: bool,
+    pub tolerations: Vec<serde_json::Value>,
     /// Each with its origin, as errors name it.
     selectors: Vec<(String, Arc<Selector>)>,
 }
@@ -129,6 +130,7 @@ impl Compiler {
             class,
             count,
             admin_access: spec.admin_access,
+            tolerations: spec.tolerations.clone(),
             selectors,
         }))
     }

@@ -16,7 +16,8 @@ pub fn allocation(claim: &Arc<ResourceClaim>, solution: &Solution) -> Value {
     let results = own().map(|(wish, device)| {
         let slice = &device.slice.spec;
         json!({"request": wish.name, "driver": slice.driver, "pool": slice.pool.name, "device": device.json()["name"],
-            "adminAccess": wish.admin_access.then_some(true)})
+            "adminAccess": wish.admin_access.then_some(true),
+            "tolerations": (!wish.tolerations.is_empty()).then_some(&wish.tolerations)})
     });
     let (mut wishes, devices): (Vec<_>, Vec<_>) = own().map(|(wish, device)| (&**wish, device)).unzip();
     wishes.dedup_by(|a, b| a.name == b.name);
