@@ -87,6 +87,8 @@ pub struct Context<'a> {
 pub trait Strategy: Send + Sync {
     /// Fills in what no default of a field does, whoever writes; clients own it as they own defaults.
     fn complete(&self, _object: &mut Value) {}
+    /// Fills in the defaults that depend on a feature gate.
+    fn default_gated(&self, _features: &Features, _object: &mut Value) {}
     /// Drops what a creator may not set (status) and sets what the server decides (`metadata.generation`).
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);

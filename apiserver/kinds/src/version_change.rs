@@ -9,16 +9,21 @@ use serde_json::Value;
 
 /// Returns what the object has that is possible with the `current` features, and not with those of `target`.
 pub fn conflicts(kind: &Kind, object: &Value, current: &Features, target: &Features) -> Vec<String> {
-    let Some(id) = kind.type_id().filter(|_| !is_made_by_the_cluster(kind, object)) else {
+    if is_made_by_the_cluster(kind, object) {
         return Vec::new();
-    };
-    if !crate::served(target).any(|other| other.is(&kind.group, &kind.plural)) {
-        return vec![format!("Kubernetes {} does not have this kind", target.version())];
     }
+    // Where the target has the kind only in another API version, that one has the same fields.
+    let in_target = crate::served(target).filter(|other| other.is(&kind.group, &kind.plural));
+    let in_target = in_target.max_by_key(|other| other.version == kind.version);
+    let Some(id) = in_target.and_then(|other| other.type_id()) else {
+        return vec![format!("Kubernetes {} does not have this kind", target.version())];
+    };
     let mut found = Vec::new();
     for used in gated::disabled_fields(id, object, target) {
+        let is_default = used.field.json == "maxUnavailable"
+            && object["spec"]["updateStrategy"]["rollingUpdate"][used.field.json] == 1;
         // A status is the cluster's own report, which it writes again.
-        if used.field.is_enabled(current) && !used.path.starts_with("status.") {
+        if used.field.is_enabled(current) && !is_default && !used.path.starts_with("status.") {
             found.push(format!("it sets {}", used.path));
         }
     }

@@ -57,6 +57,7 @@ impl Registry {
         let mut ask = ask.clone();
         ask.name = meta::name(&object).to_owned();
         keelson_kinds::default(&ask.resource, &mut object);
+        ask.resource.strategy().default_gated(&self.features, &mut object);
         size::check(&object, None).await?;
         if !applied {
             managed_fields::record(&ask, None, &mut object).await?;
@@ -71,6 +72,7 @@ impl Registry {
         managed_fields::after_admission(&ask, entries, &mut object);
         // Admission may add what has defaults of its own (volumes, tolerations).
         keelson_kinds::default(&ask.resource, &mut object);
+        ask.resource.strategy().default_gated(&self.features, &mut object);
         let generated = meta::name(&object).is_empty();
         meta::set(&mut object, "uid", uuid::Uuid::new_v4().to_string());
         meta::set(

@@ -109,6 +109,8 @@ impl Registry {
         }
         managed_fields::after_admission(ask, entries, &mut new);
         keelson_kinds::default(r, &mut new);
+        // An object of an earlier version lacks these, and its next writer must not come to own them.
+        r.strategy().default_gated(&self.features, &mut new);
         keelson_kinds::prepare_for_update(&ask.context(self.features), &mut new, old);
         size::check(&new, Some(old)).await?;
         let context = ask.context(self.features);

@@ -110,7 +110,7 @@ impl Reconcile<StatefulSet> for Controller {
         let mut status = set.status.clone().unwrap_or_default();
         if set.is_deleting() {
             frame
-                .write_status(set, |s| &mut s.status, status::calculate(set, status, &pods, None, now))
+                .write_status(set, |s| &mut s.status, status::calculate(set, status, &pods, &[], now))
                 .await?;
             return Ok(None);
         }
@@ -120,13 +120,20 @@ impl Reconcile<StatefulSet> for Controller {
         }
         let revisions = &self.revisions(look).await?;
         let claims = |name: &str| self.claims.get(&set.sibling(name));
-        let plan = plan::plan(set, &pods, revisions.update.name(), &claims, now);
+        let plan = plan::plan(
+            set,
+            &pods,
+            revisions.update.name(),
+            &claims,
+            now,
+            &frame.ctx.options.features,
+        );
         let executed = Executor { frame, set, revisions }.execute(&plan).await;
 
         status.current_revision = Some(revisions.current.name().to_owned());
         status.update_revision = Some(revisions.update.name().to_owned());
         status.collision_count = Some(revisions.collisions);
-        let replaced = plan.replaced.as_deref().filter(|_| executed.is_ok());
+        let replaced = if executed.is_ok() { &plan.replaced[..] } else { &[] };
         frame
             .write_status(
                 set,

@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
 use keelson_pods::slim::SlimPod;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -44,15 +45,22 @@ pub struct Plan {
     pub stages: Vec<Vec<Task>>,
     /// Reasons and messages of warning events.
     pub warnings: Vec<(&'static str, String)>,
-    /// The pod that the rolling update deletes.
-    pub replaced: Option<Arc<SlimPod>>,
+    /// The pods that the rolling update deletes.
+    pub replaced: Vec<Arc<SlimPod>>,
 }
 
 /// Looks a claim up by its name, in the namespace of the set.
 pub type Claims<'a> = &'a dyn Fn(&str) -> Option<Arc<PersistentVolumeClaim>>;
 
 /// Plans the next steps of `set`, which controls `pods` and whose template is the revision `update`.
-pub fn plan(set: &StatefulSet, pods: &[Arc<SlimPod>], update: &str, claims: Claims<'_>, now: Timestamp) -> Plan {
+pub fn plan(
+    set: &StatefulSet,
+    pods: &[Arc<SlimPod>],
+    update: &str,
+    claims: Claims<'_>,
+    now: Timestamp,
+    features: &Features,
+) -> Plan {
     let ordinal_of = |pod: &SlimPod| Some(identity::split(pod.metadata.name.as_deref()?)?.1);
     let mut planner = Planner {
         set,
@@ -62,8 +70,12 @@ pub fn plan(set: &StatefulSet, pods: &[Arc<SlimPod>], update: &str, claims: Clai
         now,
         plan: Plan::default(),
     };
-    if planner.scale_up().is_continue() && planner.scale_down().is_continue() {
-        planner.roll(update);
+    if planner.scale_up().is_continue() && planner.scale_down().is_continue() && is_rolling(set) {
+        if features.has(Gate::MaxUnavailableStatefulSet) {
+            planner.roll_within_budget(update);
+        } else {
+            planner.roll(update);
+        }
     }
     planner.plan
 }
@@ -157,9 +169,6 @@ impl Planner<'_> {
 
     /// Deletes the highest outdated pod at or above the partition, once all above it are available.
     fn roll(&mut self, update: &str) {
-        if !is_rolling(self.set) {
-            return;
-        }
         let wanted = ordinals(self.set);
         let lowest = wanted.start + Ordinal::from(partition(self.set).unwrap_or(0));
         for ordinal in (lowest..wanted.end).rev() {
@@ -172,13 +181,45 @@ impl Planner<'_> {
             };
             if revision_of(pod) != update {
                 self.plan.stages.push(vec![(ordinal, delete(pod))]);
-                self.plan.replaced = Some(pod.clone());
+                self.plan.replaced.push(pod.clone());
                 return;
             }
             if !self.is_healthy(pod) {
                 return;
             }
         }
+    }
+
+    /// Deletes outdated pods at or above the partition, highest first, until `maxUnavailable` pods are unavailable.
+    fn roll_within_budget(&mut self, update: &str) {
+        let wanted = ordinals(self.set);
+        let replicas = spec(self.set).replicas.unwrap_or(1);
+        let rolling = spec(self.set)
+            .update_strategy
+            .as_ref()
+            .and_then(|strategy| strategy.rolling_update.as_ref());
+        let allowed = crate::common::scaled_value(
+            rolling.and_then(|rolling| rolling.max_unavailable.as_ref()),
+            replicas,
+            false,
+        );
+        let pods = self.pods.iter().filter(|(ordinal, _)| wanted.contains(ordinal));
+        let available = pods.clone().filter(|(_, pod)| self.is_healthy(pod)).count();
+        let mut budget = i64::from(allowed.max(1)) - (i64::from(replicas) - available as i64);
+
+        let lowest = wanted.start + Ordinal::from(partition(self.set).unwrap_or(0));
+        let mut stage = Vec::new();
+        for (&ordinal, &pod) in pods.rev().take_while(|(ordinal, _)| **ordinal >= lowest) {
+            let is_outdated = revision_of(pod) != update && !pod.is_deleting() && !is_terminal(pod);
+            // Replacing a pod that is unavailable anyway costs nothing.
+            let is_healthy = self.is_healthy(pod);
+            if is_outdated && (budget > 0 || !is_healthy) && stage.len() < STAGE_TASKS_MAX {
+                budget -= i64::from(is_healthy);
+                stage.push((ordinal, delete(pod)));
+                self.plan.replaced.push(pod.clone());
+            }
+        }
+        self.plan.stages.push(stage);
     }
 
     fn create(&mut self, ordinal: Ordinal) -> Vec<Step> {

@@ -15,17 +15,17 @@ pub fn is_running_and_ready(pod: &SlimPod) -> bool {
 }
 
 /// Counts `pods` into `status`, which names the revisions, and completes a rolling update that has reached all pods.
-/// `replaced` counts as terminating: this reconcile has deleted it.
+/// `replaced` count as terminating: this reconcile has deleted them.
 pub fn calculate(
     set: &StatefulSet,
     mut status: StatefulSetStatus,
     pods: &[Arc<SlimPod>],
-    replaced: Option<&SlimPod>,
+    replaced: &[Arc<SlimPod>],
     now: Timestamp,
 ) -> StatefulSetStatus {
     let count =
         |test: &dyn Fn(&SlimPod) -> bool| i32::try_from(pods.iter().filter(|p| test(p)).count()).unwrap_or(i32::MAX);
-    let stays = |p: &SlimPod| !p.is_deleting() && replaced.is_none_or(|r| r.metadata.uid != p.metadata.uid);
+    let stays = |p: &SlimPod| !p.is_deleting() && replaced.iter().all(|r| r.metadata.uid != p.metadata.uid);
     let of_revision = |name: Option<&str>| count(&|p| stays(p) && Some(revision_of(p)) == name);
     // Zero is left out where Go has `omitempty`.
     let nonzero = |n: i32| (n > 0).then_some(n);

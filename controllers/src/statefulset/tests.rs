@@ -49,7 +49,14 @@ fn pods(set: &StatefulSet, text: &str) -> Vec<Arc<SlimPod>> {
 /// The plan as text; `claim` is the metadata of every claim, if they exist.
 fn planned(set: &StatefulSet, have: &str, claim: Option<Value>) -> String {
     let claims = |_: &str| claim.as_ref().map(|meta| Arc::new(from(json!({"metadata": meta}))));
-    let plan = plan(set, &pods(set, have), "new", &claims, NOW.parse().unwrap());
+    let plan = plan(
+        set,
+        &pods(set, have),
+        "new",
+        &claims,
+        NOW.parse().unwrap(),
+        &Default::default(),
+    );
     let owners = |claim: &PersistentVolumeClaim| {
         let references = claim.metadata.owner_references.iter().flatten();
         references.map(|r| r.uid.as_str()).collect::<Vec<_>>().join(" ")

@@ -3,6 +3,7 @@ use super::super::field::{Errors, Field};
 use super::super::{Context, Strategy, claims, names, pod, warnings};
 use super::{always_restarts, at_most_100_percent, collisions, count_or_percent, parts_of};
 use keelson_machinery::tree;
+use keelson_upstream::{Features, Gate};
 use serde_json::{Value, json};
 
 /// Parts of the spec that an update may change.
@@ -39,7 +40,21 @@ fn set_kind_of_claims(object: &mut Value) {
     }
 }
 
+fn default_max_unavailable(set: &mut Value) {
+    if set["spec"]["updateStrategy"]["type"] == "RollingUpdate"
+        && let Some(Value::Object(rolling)) = set.pointer_mut("/spec/updateStrategy/rollingUpdate")
+    {
+        rolling.entry("maxUnavailable").or_insert(1.into());
+    }
+}
+
 impl Strategy for StatefulSet {
+    fn default_gated(&self, features: &Features, set: &mut Value) {
+        if features.has(Gate::MaxUnavailableStatefulSet) {
+            default_max_unavailable(set);
+        }
+    }
+
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         super::prepare_for_create(c, object);
         set_kind_of_claims(object);
@@ -48,6 +63,14 @@ impl Strategy for StatefulSet {
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         set_kind_of_claims(object);
         super::prepare_for_update(c, object, old);
+        // The default comes and goes with the Kubernetes version. That changes nothing, and is no new generation.
+        if object["spec"]["updateStrategy"] != old["spec"]["updateStrategy"] {
+            let mut defaulted = [object.clone(), old.clone()];
+            defaulted.iter_mut().for_each(default_max_unavailable);
+            let [new, old] = &mut defaulted;
+            crate::standard::set_generation(c.resource, new, old);
+            keelson_machinery::tree::keep_in(object, new, "metadata", "generation");
+        }
     }
 
     fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {

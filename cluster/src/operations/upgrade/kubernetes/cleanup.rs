@@ -1,16 +1,46 @@
 //! Removes what the cluster itself has written for other Kubernetes versions, once no machine speaks those.
 
 use keelson_auth::default_policy::{self, Entry};
+use keelson_client::untyped::Pages;
 use keelson_client::{Client, untyped};
 use keelson_machinery::meta;
 use keelson_machinery::tree::items;
 use keelson_stdx::failure::Result;
-use keelson_upstream::{Features, KubernetesVersion};
+use keelson_upstream::{Features, Gate, KubernetesVersion};
 use serde_json::{Value, json};
 
 /// Does the cleanup. It can be repeated.
 pub async fn run(client: &Client, features: &Features) -> Result<()> {
-    remove_newer_roles(client, features.version()).await
+    remove_newer_roles(client, features.version()).await?;
+    align_defaults(client, features).await
+}
+
+/// Stores or removes the default of `maxUnavailable`, because reads return an object as it is stored.
+async fn align_defaults(client: &Client, features: &Features) -> Result<()> {
+    let outdated = if features.has(Gate::MaxUnavailableStatefulSet) {
+        Value::Null
+    } else {
+        json!(1)
+    };
+    let mut pages = Pages::new(client, "/apis/apps/v1/statefulsets");
+    while let Some(sets) = pages.next().await? {
+        for set in &sets {
+            let rolling = &set["spec"]["updateStrategy"]["rollingUpdate"];
+            if rolling.is_object() && rolling["maxUnavailable"] == outdated {
+                let path = format!(
+                    "/apis/apps/v1/namespaces/{}/statefulsets/{}",
+                    meta::namespace(set),
+                    meta::name(set)
+                );
+                let patch = json!({
+                    "metadata": {"resourceVersion": meta::resource_version(set)},
+                    "spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": null}}},
+                });
+                untyped::patch(client, &path, &patch).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn path(entry: &Entry) -> String {
