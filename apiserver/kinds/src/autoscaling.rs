@@ -1,7 +1,9 @@
 //! HorizontalPodAutoscalers (upstream: pkg/apis/autoscaling/validation).
 use super::field::{Errors, Field};
 use super::{Context, Strategy, names, resource_names};
+use crate::standard;
 use keelson_machinery::quantity::Quantity;
+use keelson_upstream::Gate;
 use serde_json::Value;
 
 const PERIOD_SECONDS_MAX: i64 = 1800;
@@ -19,6 +21,20 @@ const TYPES: [&str; 5] = ["ContainerResource", "External", "Object", "Pods", "Re
 pub struct HorizontalPodAutoscaler;
 
 impl Strategy for HorizontalPodAutoscaler {
+    fn prepare_for_create(&self, context: &Context<'_>, object: &mut Value) {
+        standard::prepare_for_create(context, object);
+        if context.features.has(Gate::HPAGeneration) {
+            keelson_machinery::meta::set(object, "generation", 1);
+        }
+    }
+
+    fn prepare_for_update(&self, context: &Context<'_>, object: &mut Value, old: &Value) {
+        standard::prepare_for_update(context, object, old);
+        if context.features.has(Gate::HPAGeneration) {
+            standard::count_generation(context.resource, object, old);
+        }
+    }
+
     fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         spec(root, true, errors);
     }
@@ -33,6 +49,9 @@ impl Strategy for HorizontalPodAutoscaler {
             "status" => {
                 let keys = ["currentReplicas", "desiredReplicas"];
                 root.at("status").not_negative_fields(&keys, errors);
+                for condition in root.at("status").at("conditions").items() {
+                    condition.not_negative_fields(&["observedGeneration"], errors);
+                }
             }
             _ => {}
         }
@@ -46,7 +65,8 @@ fn spec(root: &Field, check_version: bool, e: &mut Errors) {
         spec.at("maxReplicas"),
         spec.at("scaleTargetRef"),
     );
-    min.at_least(1, "must be greater than or equal to 1", e);
+    let lowest = i64::from(!root.has_gate(Gate::HPAScaleToZero));
+    min.at_least(lowest, &format!("must be greater than or equal to {lowest}"), e);
     let most = max.int().unwrap_or(0);
     if most < 1 {
         max.invalid_as(&most.into(), "must be greater than 0", e);

@@ -4,6 +4,7 @@ use super::internal;
 use keelson_machinery::quantity::Quantity;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::tree;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::collections::HashSet;
 use std::fmt;
@@ -16,7 +17,8 @@ pub type TextRule = fn(&str) -> Vec<String>;
 
 #[derive(Clone, Copy)]
 enum Step<'p> {
-    Root,
+    /// The object itself, with the features of the server that checks it.
+    Root(Option<&'p Features>),
     /// `.name`
     Name(&'p str),
     /// `[3]`
@@ -39,8 +41,8 @@ impl fmt::Display for Field<'_, '_> {
             parent.fmt(f)?;
         }
         match self.step {
-            Step::Root => Ok(()),
-            Step::Name(name) if self.parent.is_none_or(|p| matches!(p.step, Step::Root)) => f.write_str(name),
+            Step::Root(_) => Ok(()),
+            Step::Name(name) if self.parent.is_none_or(|p| matches!(p.step, Step::Root(_))) => f.write_str(name),
             Step::Name(name) => write!(f, ".{name}"),
             Step::Index(i) => write!(f, "[{i}]"),
             Step::Key(key) => write!(f, "[{key}]"),
@@ -54,9 +56,26 @@ impl<'p, 'v> Field<'p, 'v> {
         Field {
             value,
             parent: None,
-            step: Step::Root,
+            step: Step::Root(None),
         }
     }
+
+    /// Returns the object itself, for rules that depend on feature gates.
+    pub fn root_with(features: &'p Features, value: &'v Value) -> Self {
+        Field {
+            step: Step::Root(Some(features)),
+            ..Field::root(value)
+        }
+    }
+
+    /// Returns whether a gate is on. All are off below a root without features.
+    pub fn has_gate(&self, gate: Gate) -> bool {
+        match self.step {
+            Step::Root(features) => features.is_some_and(|features| features.has(gate)),
+            _ => self.parent.is_some_and(|parent| parent.has_gate(gate)),
+        }
+    }
+
     fn below<'s>(&'s self, value: &'v Value, step: Step<'s>) -> Field<'s, 'v> {
         keelson_machinery::work::step(1);
         Field {

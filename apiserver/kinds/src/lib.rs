@@ -202,7 +202,7 @@ pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
 pub fn validate_create(c: &Context<'_>, object: &Value) -> Errors {
     let s = c.resource.strategy();
     let mut errors = s.validate_metadata(c, object, None);
-    s.validate(c, &Field::root(object), &mut errors);
+    s.validate(c, &Field::root_with(&c.features, object), &mut errors);
     errors
 }
 
@@ -211,7 +211,7 @@ pub fn validate_update(c: &Context<'_>, object: &Value, old: &Value) -> Errors {
     let s = c.resource.strategy();
     let check = |object| {
         let mut errors = s.validate_metadata(c, object, Some(old));
-        s.validate_update(c, &Field::root(object), old, &mut errors);
+        s.validate_update(c, &Field::root_with(&c.features, object), old, &mut errors);
         errors
     };
     exemptions::apply(c.resource, check(object), || check(old))

@@ -263,7 +263,7 @@ fn every_version_has_upstreams_roles_and_bindings() {
 #[test]
 fn no_stored_field_is_unknown_to_the_components() {
     /// The later fields that are safe, because their only writer uses JSON.
-    const WRITTEN_AS_JSON: &[&str] = &[];
+    const WRITTEN_AS_JSON: &[&str] = &["HorizontalPodAutoscalerCondition.observedGeneration"];
     let is_stored = |field: &schema::Field| {
         field
             .gates

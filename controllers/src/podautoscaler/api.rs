@@ -109,6 +109,8 @@ pub struct Policy {
 #[derive(Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Status {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     pub last_scale_time: Option<Time>,
     pub current_replicas: i32,
     pub desired_replicas: i32,
@@ -125,9 +127,23 @@ struct Condition {
     last_transition_time: Option<Time>,
     reason: String,
     message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    observed_generation: Option<i64>,
 }
 
 impl Status {
+    /// Returns whether a condition is true.
+    pub fn holds(&self, kind: &str) -> bool {
+        self.conditions
+            .iter()
+            .any(|condition| condition.kind == kind && condition.status == "True")
+    }
+
+    /// Removes a condition.
+    pub fn remove(&mut self, kind: &str) {
+        self.conditions.retain(|condition| condition.kind != kind);
+    }
+
     pub fn set(&mut self, kind: &str, holds: bool, reason: &str, message: impl Into<String>) {
         let new = Condition {
             kind: kind.into(),
@@ -135,9 +151,15 @@ impl Status {
             last_transition_time: Some(now()),
             reason: reason.into(),
             message: message.into(),
+            observed_generation: self.observed_generation,
         };
         match self.conditions.iter_mut().find(|c| c.kind == kind) {
-            Some(old) if old.status == new.status => (old.reason, old.message) = (new.reason, new.message),
+            Some(old) if old.status == new.status => {
+                *old = Condition {
+                    last_transition_time: old.last_transition_time.take(),
+                    ..new
+                }
+            }
             Some(old) => *old = new,
             None => self.conditions.push(new),
         }

@@ -13,10 +13,13 @@ use k8s_openapi::jiff::Timestamp;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::quantity::Quantity;
 use keelson_pods::slim::SlimPod;
+use keelson_upstream::Gate;
 use serde_json::json;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Instant;
+/// The condition that tells the autoscaler's own zero from that of a user who has paused the workload.
+const SCALED_TO_ZERO: &str = "ScaledToZero";
 
 pub(super) struct Evaluation<'a> {
     pub controller: &'a Controller,
@@ -39,6 +42,10 @@ impl Evaluation<'_> {
             Ok((desired, reason)) => self.rescale(scale, desired, &reason, history).await,
             Err(error) => self.warn("FailedComputeMetricsReplicas", error),
         }
+    }
+
+    fn scales_to_zero(&self) -> bool {
+        self.controller.ctx.options.features.has(Gate::HPAScaleToZero)
     }
 
     pub fn warn(&self, reason: &str, message: String) {
@@ -75,7 +82,12 @@ impl Evaluation<'_> {
     /// The number of replicas to set, and the reason for a change.
     async fn desired(&mut self, scale: &Scale, history: &mut History) -> Result<(i32, String), String> {
         let (current, spec) = (scale.replicas(), self.spec);
-        if current == 0 && spec.min_replicas != 0 {
+        let may_leave_zero = if self.scales_to_zero() {
+            self.status.holds(SCALED_TO_ZERO)
+        } else {
+            spec.min_replicas == 0
+        };
+        if current == 0 && !may_leave_zero {
             let message = "scaling is disabled since the replica count of the target is zero";
             self.status.set(SCALING_ACTIVE, false, "ScalingDisabled", message);
             return Ok((0, String::new()));
@@ -224,6 +236,15 @@ impl Evaluation<'_> {
             .event(&self.about, "Normal", "SuccessfulRescale", event);
         let message = format!("the HPA controller was able to update the target scale to {desired}");
         self.status.set(ABLE_TO_SCALE, true, "SucceededRescale", message);
+        if !self.scales_to_zero() {
+            self.status.remove(SCALED_TO_ZERO);
+        } else if desired == 0 {
+            let message = "the HPA controller scaled the workload to zero";
+            self.status.set(SCALED_TO_ZERO, true, "ScaledToZero", message);
+        } else {
+            let message = "the HPA controller did not scale the workload to zero";
+            self.status.set(SCALED_TO_ZERO, false, "NotScaledToZero", message);
+        }
         self.status.desired_replicas = desired;
         self.status.last_scale_time = Some(now());
     }

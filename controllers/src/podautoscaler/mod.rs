@@ -25,6 +25,7 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use keelson_client::{DynamicObject, Event, Informer, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use keelson_pods::slim::SlimPod;
+use keelson_upstream::Gate;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
@@ -111,6 +112,8 @@ impl Reconcile for Controller {
             spec: &spec,
             status,
         };
+        let has_generation = self.ctx.options.features.has(Gate::HPAGeneration);
+        evaluation.status.observed_generation = object.metadata.generation.filter(|_| has_generation);
         evaluation.run(&mut history).await;
         // A failed write waits for the next period too: an earlier evaluation could scale twice on the same samples.
         if evaluation.status != stored

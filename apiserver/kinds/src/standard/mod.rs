@@ -149,11 +149,16 @@ pub fn keep_metadata(object: &mut Value, old: &Value) {
 
 /// Generation goes up when anything but metadata and status changed (for kinds that count it).
 pub fn set_generation(kind: &Kind, object: &mut Value, old: &Value) {
-    let generation = old["metadata"]["generation"].as_i64().unwrap_or(0);
-    if !kind.counts_generations {
+    if kind.counts_generations {
+        count_generation(kind, object, old);
+    } else {
         tree::keep_in(object, old, "metadata", "generation");
-        return;
     }
+}
+
+/// Does the same for a kind that has a generation only with a feature gate.
+pub fn count_generation(kind: &Kind, object: &mut Value, old: &Value) {
+    let generation = old["metadata"]["generation"].as_i64().unwrap_or(0);
     let changed = tree::entries(object)
         .chain(tree::entries(old))
         .map(|(k, _)| k.as_str())
