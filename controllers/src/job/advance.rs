@@ -9,6 +9,7 @@ use k8s_openapi::api::batch::v1::{Job, JobStatus};
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
 use keelson_pods::slim::SlimPod;
+use keelson_upstream::Gate;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,6 +74,14 @@ impl Controller {
                 condition("Suspended", "True", "JobSuspended", "Job suspended", now),
             ) {
                 self.ctx.event(job, "Normal", "Suspended", "Job suspended".into());
+                if self
+                    .ctx
+                    .options
+                    .features
+                    .has(Gate::MutableSchedulingDirectivesForSuspendedJobs)
+                {
+                    status.start_time = None;
+                }
             }
         } else if track::ensure(
             status,

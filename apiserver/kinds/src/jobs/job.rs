@@ -4,6 +4,7 @@ use super::super::workloads::{is_news, name_warning, selects, selects_others};
 use super::super::{Context, Strategy, meta, names, pod, standard};
 use super::{spec, status};
 use keelson_machinery::tree;
+use keelson_upstream::Gate;
 use serde_json::{Value, json};
 
 const NAME_LABELS: [&str; 2] = ["job-name", "batch.kubernetes.io/job-name"];
@@ -97,6 +98,27 @@ fn validate(root: &Field, with_prefix: bool, e: &mut Errors) {
     }
 }
 
+/// Returns whether a Job is suspended, and has no pod that a changed template would not match.
+fn is_at_rest(job: &Value) -> bool {
+    let status = &job["status"];
+    let has_stopped = tree::items(&status["conditions"])
+        .iter()
+        .any(|condition| condition["type"] == "Suspended" && condition["status"] == "True");
+    job["spec"]["suspend"] == true
+        && (status["startTime"].is_null() || has_stopped)
+        && status["active"].as_i64().unwrap_or(0) == 0
+}
+
+/// Gives the containers of a pod spec the resources that they have in `old`.
+fn keep_resources(pod: &mut Value, old: &Value) {
+    for list in ["containers", "initContainers"] {
+        let containers = pod.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
+        for (container, old) in containers.zip(tree::items(&old[list])) {
+            tree::keep(container, old, "resources");
+        }
+    }
+}
+
 fn immutable(spec: &Field, old: &Value, errors: &mut Errors) {
     let before = &old["spec"];
     let completions = spec.at("completions");
@@ -112,8 +134,12 @@ fn immutable(spec: &Field, old: &Value, errors: &mut Errors) {
     spec.at("selector").immutable(&before["selector"], errors);
     let template = spec.at("template");
     let mut compared = template.value.clone();
-    if before["suspend"].as_bool() == Some(true) && old["status"]["startTime"].is_null() {
-        // Not started: it may still be directed to nodes.
+    let may_move = if spec.has_gate(Gate::MutableSchedulingDirectivesForSuspendedJobs) {
+        is_at_rest(old)
+    } else {
+        before["suspend"] == true && old["status"]["startTime"].is_null()
+    };
+    if may_move {
         for key in ["nodeSelector", "tolerations", "schedulingGates"] {
             tree::keep_in(&mut compared, &before["template"], "spec", key);
         }
@@ -128,7 +154,16 @@ fn immutable(spec: &Field, old: &Value, errors: &mut Errors) {
             }
         }
     }
-    if !tree::same_typed(
+    if spec.has_gate(Gate::MutablePodResourcesForSuspendedJobs) && is_at_rest(old) {
+        let old_pod = &before["template"]["spec"];
+        let mut pod = compared["spec"].take();
+        keep_resources(&mut pod, old_pod);
+        if !tree::same_typed(crate::internal::type_id("core.v1.PodSpec"), &pod, old_pod) {
+            template
+                .at("spec")
+                .invalid_type("core.v1.PodSpec", "field is immutable", errors);
+        }
+    } else if !tree::same_typed(
         crate::internal::type_id("core.v1.PodTemplateSpec"),
         &compared,
         &before["template"],
