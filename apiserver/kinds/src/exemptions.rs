@@ -3,6 +3,7 @@
 use super::Kind;
 use super::field::Errors;
 use keelson_machinery::status::FieldError;
+use std::collections::HashSet;
 
 /// A rule, by its errors: how the kind's plural ends, parts of the field's path, and a part of the message.
 type Rule = (&'static str, &'static [&'static str], &'static str);
@@ -55,10 +56,21 @@ pub fn apply(kind: &Kind, errors: Errors, of_old: impl FnOnce() -> Errors) -> Er
                 && error.message.contains(message)
         })
     };
-    if kind.custom().is_some() || errors.is_full() || errors.iter().all(|error| rule_of(error).is_none()) {
+    let is_ambiguity = |error: &FieldError| crate::ip::AMBIGUITIES.iter().any(|end| error.message.ends_with(end));
+    let may_be_exempt = |error: &FieldError| rule_of(error).is_some() || is_ambiguity(error);
+    if kind.custom().is_some() || errors.is_full() || !errors.iter().any(may_be_exempt) {
         return errors;
     }
-    let broken: Vec<usize> = of_old().iter().filter_map(rule_of).collect();
-    let counts = |error: &&FieldError| rule_of(error).is_none_or(|rule| !broken.contains(&rule));
+    let old_errors = of_old();
+    let broken: Vec<usize> = old_errors.iter().filter_map(rule_of).collect();
+    // The message has the value, so this exempts only the addresses that the object has already.
+    let old_addresses: HashSet<&String> = old_errors
+        .iter()
+        .filter(|error| is_ambiguity(error))
+        .map(|error| &error.message)
+        .collect();
+    let counts = |error: &&FieldError| {
+        rule_of(error).is_none_or(|rule| !broken.contains(&rule)) && !old_addresses.contains(&error.message)
+    };
     errors.iter().filter(counts).cloned().collect()
 }

@@ -1,10 +1,25 @@
 //! IP addresses and ranges in fields that are older than today's strictness: IPv4 with leading zeros is taken, as
 //! decimal, and its writer is warned (upstream: apimachinery/pkg/util/validation/ip.go).
 use super::field::{Errors, Field};
+use keelson_upstream::Gate;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 const NO_ADDRESS: &str = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
 const NO_RANGE: &str = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
+const LEADING_ZEROS: &str = "must not have leading 0s";
+const LEADING_ZEROS_IN_RANGE: &str = "must not have leading 0s in IP or prefix length";
+const MAPPED: &str = "must not be an IPv4-mapped IPv6 address";
+const MAPPED_IN_RANGE: &str = "must not have an IPv4-mapped IPv6 address";
+const HOST_BITS: &str = "must not have bits set beyond the prefix length";
+
+/// The ends of the errors about addresses that programs read in different ways. A stored object may keep such a value.
+pub(crate) const AMBIGUITIES: [&str; 5] = [
+    LEADING_ZEROS,
+    LEADING_ZEROS_IN_RANGE,
+    MAPPED,
+    MAPPED_IN_RANGE,
+    HOST_BITS,
+];
 
 /// An address as Go's older parser reads it. An IPv4 address that is written as IPv6 becomes IPv4.
 pub fn parse(text: &str) -> Option<IpAddr> {
@@ -48,12 +63,35 @@ pub fn network(address: IpAddr, length: u8) -> IpAddr {
 pub fn valid(field: &Field, errors: &mut Errors) {
     if parse(field.text()).is_none() {
         field.invalid_as(&field.text().into(), NO_ADDRESS, errors);
+    } else if field.has_gate(Gate::StrictIPCIDRValidation) {
+        match field.text().parse::<IpAddr>() {
+            Err(_) => field.invalid(LEADING_ZEROS, errors),
+            Ok(address) if address != address.to_canonical() => field.invalid(MAPPED, errors),
+            Ok(_) => {}
+        }
     }
 }
 
 pub fn valid_range(field: &Field, errors: &mut Errors) {
     if parse_range(field.text()).is_none() {
         field.invalid_as(&field.text().into(), NO_RANGE, errors);
+    } else if let Some(problem) = range_ambiguity(field.text()).filter(|_| field.has_gate(Gate::StrictIPCIDRValidation))
+    {
+        field.invalid(problem, errors);
+    }
+}
+
+fn range_ambiguity(text: &str) -> Option<&'static str> {
+    let (address, length_text) = text.split_once('/')?;
+    let length: u8 = length_text.parse().ok()?;
+    match address
+        .parse::<IpAddr>()
+        .ok()
+        .filter(|_| length.to_string() == length_text)
+    {
+        None => Some(LEADING_ZEROS_IN_RANGE),
+        Some(address) if address != address.to_canonical() => Some(MAPPED_IN_RANGE),
+        Some(address) => (network(address, length) != address).then_some(HOST_BITS),
     }
 }
 
@@ -64,8 +102,8 @@ pub fn canonical(text: &str) -> Vec<String> {
     };
     let mapped = text.parse::<Ipv6Addr>().is_ok_and(|a| a.to_ipv4_mapped().is_some());
     match ip.to_string() {
-        _ if mapped => vec!["must not be an IPv4-mapped IPv6 address".into()],
-        _ if text.parse::<IpAddr>().is_err() => vec!["must not have leading 0s".into()],
+        _ if mapped => vec![MAPPED.into()],
+        _ if text.parse::<IpAddr>().is_err() => vec![LEADING_ZEROS.into()],
         shown if shown != text => vec![format!("must be in canonical form ({shown:?})")],
         _ => Vec::new(),
     }
@@ -73,14 +111,12 @@ pub fn canonical(text: &str) -> Vec<String> {
 
 /// The same for a range, which has no bits set behind its prefix either.
 pub fn canonical_range(field: &Field, errors: &mut Errors) {
-    valid_range(field, errors);
     let Some((ip, length)) = parse_range(field.text()) else {
-        return;
+        return valid_range(field, errors);
     };
     let shown = format!("{}/{length}", network(ip, length));
     if network(ip, length) != ip {
-        let why = "must not have bits set beyond the prefix length";
-        field.invalid(why, errors);
+        field.invalid(HOST_BITS, errors);
     } else if shown != field.text() {
         field.invalid(&format!("must be in canonical form ({shown:?})"), errors);
     }

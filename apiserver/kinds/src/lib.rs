@@ -10,7 +10,7 @@ use field::{Errors, Field};
 use keelson_api_common::Warnings;
 use keelson_apply::managed::Reset;
 use keelson_machinery::status::ApiError;
-use keelson_upstream::Features;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -104,9 +104,14 @@ pub trait Strategy: Send + Sync {
     }
     /// Of a new object, or of one that changes `old`.
     fn validate_metadata(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Errors {
+        let rule = match self.name_rule() {
+            // Only Services have this rule.
+            names::Rule::Dns1035Label if c.features.has(Gate::RelaxedServiceNameValidation) => names::Rule::DnsLabel,
+            rule => rule,
+        };
         match old {
-            Some(old) => meta::validate_update(c.resource, self.name_rule(), object, old),
-            None => meta::validate(c.resource, self.name_rule(), object),
+            Some(old) => meta::validate_update(c.resource, rule, object, old),
+            None => meta::validate(c.resource, rule, object),
         }
     }
     /// Adds what is wrong beyond metadata; see [`validate_create`].

@@ -132,6 +132,7 @@ fn address(all: &Field, address: &Field, kind: &str, errors: &mut Errors) {
         ("FQDN", _) => names::fully_qualified_domain(address, errors),
         ("IPv4" | "IPv6", None) => ip::valid(address, errors),
         ("IPv4" | "IPv6", Some(ip)) => {
+            ip::valid(address, errors);
             if ip.is_ipv4() != (kind == "IPv4") {
                 let why = format!("must be an {kind} address");
                 all.invalid_as(address.value, &why, errors);

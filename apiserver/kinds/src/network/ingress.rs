@@ -1,6 +1,7 @@
 //! Ingresses and IngressClasses.
 use super::super::field::{Errors, Field};
 use super::super::{Context, Strategy, ip, names, pod, service};
+use keelson_upstream::Gate;
 use serde_json::Value;
 
 const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
@@ -129,7 +130,15 @@ fn backend(b: &Field, errors: &mut Errors) {
         (true, false) => {}
     }
     let (name, port) = (service.at("name"), service.at("port"));
-    name.required_and_valid(names::dns_1035_label, errors);
+    let is_relaxed = name.has_gate(Gate::RelaxedServiceNameValidation);
+    name.required_and_valid(
+        if is_relaxed {
+            names::dns_label
+        } else {
+            names::dns_1035_label
+        },
+        errors,
+    );
     let (port_name, number) = (port.at("name"), port.at("number"));
     match (port_name.text().is_empty(), number.int().unwrap_or(0)) {
         (true, 0) => b.required("port name or number is required", errors),

@@ -38,10 +38,9 @@ pub fn service(root: &Field, e: &mut Errors) {
         cluster_ips(&spec, headless, e);
     }
     for address in spec.at("externalIPs").items() {
+        ip::valid(&address, e);
         if ip::parse(address.text()).is_some() {
             ip::endpoint(&address, e);
-        } else {
-            ip::valid(&address, e);
         }
     }
     kind.one_of(&["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"], e);
