@@ -7,6 +7,7 @@ use futures::future::join_all;
 use keelson_kinds::crd::is_true;
 use keelson_machinery::meta;
 use keelson_machinery::tree::{items, text};
+use keelson_upstream::Features;
 use regex::Regex;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -201,6 +202,11 @@ pub fn difference(ours: &[String], peer: &[String]) -> String {
 }
 
 pub fn kinds() -> Vec<Kind> {
+    kinds_in(&Features::default())
+}
+
+/// Returns the cases of the kinds that a server with these features serves.
+pub fn kinds_in(features: &Features) -> Vec<Kind> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/api/cases");
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|f| f.unwrap().path()).collect();
     files.sort();
@@ -208,7 +214,8 @@ pub fn kinds() -> Vec<Kind> {
         let text = std::fs::read_to_string(file).unwrap();
         serde_saphyr::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", file.display()))
     };
-    files.iter().flat_map(read).collect()
+    let is_served = |kind: &Kind| keelson_kinds::served(features).any(|served| served.id == kind.served().id);
+    files.iter().flat_map(read).filter(is_served).collect()
 }
 
 #[tokio::test]

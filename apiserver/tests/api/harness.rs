@@ -9,6 +9,7 @@ use keelson_client::net::NetTransport;
 use keelson_machinery::{codec, meta, resources};
 use keelson_proto::etcdserverpb::RangeRequest;
 use keelson_storage::{Storage, etcd_client};
+use keelson_upstream::{Features, KubernetesVersion};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -294,6 +295,12 @@ pub fn etcd_at(url: String) -> Arc<dyn Storage> {
 impl Cluster {
     pub async fn start() -> Cluster {
         Self::start_in(tempfile::tempdir().unwrap()).await
+    }
+
+    /// Starts a server that speaks this version.
+    pub async fn start_as(version: KubernetesVersion) -> Cluster {
+        let speak = |options: &mut Options| options.features = Features::new(version);
+        Self::start_with(tempfile::tempdir().unwrap(), Store::Embedded, speak).await
     }
 
     pub async fn start_in(dir: tempfile::TempDir) -> Cluster {

@@ -1,5 +1,6 @@
 //! The stock kube-apiserver, on a store of ours that listens, to be asked what our server is asked.
 use super::harness::{Cluster, Store, User, store_options, write};
+use keelson_upstream::KubernetesVersion;
 use rcgen::KeyPair;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -70,8 +71,13 @@ impl Peer {
 
     /// Starts it on the store at `endpoint`, with further flags.
     pub async fn start_on(ours: &Cluster, dir: tempfile::TempDir, endpoint: &str, more: &[String]) -> Peer {
-        let binary = std::env::var_os("KUBE_APISERVER")
-            .expect("set KUBE_APISERVER to what `bench/peers/build kube-apiserver` prints");
+        let name = match ours.options.features.version() {
+            KubernetesVersion::NEWEST => "kube-apiserver-newest",
+            _ => "kube-apiserver",
+        };
+        let variable = name.to_uppercase().replace('-', "_");
+        let binary = std::env::var_os(&variable)
+            .unwrap_or_else(|| panic!("set {variable} to what `bench/peers/build {name}` prints"));
         let certificates = ours.dir.path();
         // Upstream takes no private key of this form for a public one.
         let key = std::fs::read_to_string(certificates.join("sa.key")).unwrap();

@@ -2,6 +2,7 @@
 //! the extreme values of its type. The tests of `cluster` use this file too.
 use super::extremes;
 use keelson_machinery::schema::{self, Field, Kind, Shape, TypeId};
+use keelson_upstream::{Gate, KubernetesVersion, Support};
 use serde_json::{Map, Value, json};
 
 const BAD_NAME: &str = "A_ !";
@@ -48,6 +49,7 @@ fn without_alternatives(id: TypeId, field: &Field, parent: &Value) -> Option<Val
 
 /// `schemas` are those of the stock server's OpenAPI document, which knows the values of enumerations.
 pub struct Generator<'a> {
+    version: KubernetesVersion,
     schemas: &'a Value,
     /// The `apiVersion` of the object, if extreme values are wanted.
     extremes_of: Option<&'a Value>,
@@ -64,9 +66,10 @@ fn depth(id: TypeId, pointer: &str, inherited: usize) -> usize {
 }
 
 impl<'a> Generator<'a> {
-    pub fn new(schemas: &'a Value) -> Self {
+    pub fn new(schemas: &'a Value, version: KubernetesVersion) -> Self {
         Generator {
             schemas,
+            version,
             extremes_of: None,
         }
     }
@@ -74,12 +77,20 @@ impl<'a> Generator<'a> {
     pub fn of_extremes(schemas: &'a Value, object: &'a Value) -> Self {
         Generator {
             schemas,
+            version: KubernetesVersion::DEFAULT,
             extremes_of: Some(&object["apiVersion"]),
         }
     }
 
     pub fn changes(&self, id: TypeId, object: &Value) -> Vec<Change> {
         self.fields(id, "", object, usize::MAX)
+    }
+
+    /// Returns whether the version has a field, and its feature is not among those that Keelson lacks.
+    fn is_compared(&self, field: &Field) -> bool {
+        let is_lacking =
+            |gate: &Gate| gate.is_on_upstream(self.version) && matches!(gate.support(), Support::Missing(_));
+        field.exists_in(self.version) && !field.gates.iter().any(is_lacking)
     }
 
     fn fields(&self, id: TypeId, pointer: &str, present: &Value, inherited: usize) -> Vec<Change> {
@@ -89,10 +100,7 @@ impl<'a> Generator<'a> {
         let ty = schema::get(id);
         // The rest of metadata is the same for every kind, and hand-written cases cover it.
         let varied = ["name", "labels", "annotations", "finalizers"];
-        let fields = ty
-            .flat_fields()
-            .into_iter()
-            .filter(|field| field.exists_in(keelson_upstream::KubernetesVersion::DEFAULT));
+        let fields = ty.flat_fields().into_iter().filter(|field| self.is_compared(field));
         let fields = fields.filter(|f| match self.extremes_of {
             Some(_) => ty.short_name() != "ObjectMeta" || f.json != "name",
             None => ty.short_name() != "ObjectMeta" || varied.contains(&f.json),

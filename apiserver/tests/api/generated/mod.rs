@@ -11,6 +11,7 @@ use super::harness::{Answer, Cluster, User};
 use super::peer::Peer;
 use changes::{Change, Generator};
 use futures::{StreamExt, stream};
+use keelson_upstream::KubernetesVersion;
 use regex::Regex;
 use serde_json::Value;
 use std::collections::HashSet;
@@ -100,8 +101,14 @@ async fn schemas(peer: &User, api_version: &str) -> Value {
 }
 
 /// Cases in which our answer is known to differ.
-fn known_differences() -> Regex {
-    let lines = include_str!("differences.txt").lines();
+fn known_differences(version: KubernetesVersion) -> Regex {
+    let of_newest = include_str!("differences-newest.txt")
+        .lines()
+        .filter(|_| version == KubernetesVersion::NEWEST);
+    any_of(include_str!("differences.txt").lines().chain(of_newest))
+}
+
+fn any_of<'a>(lines: impl Iterator<Item = &'a str>) -> Regex {
     let patterns: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
     Regex::new(&patterns.join("|")).unwrap()
 }
@@ -109,24 +116,36 @@ fn known_differences() -> Regex {
 #[tokio::test]
 #[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn generated_objects_get_the_answers_of_upstream() {
-    let cluster = Cluster::start().await;
+    compare(KubernetesVersion::OLDEST).await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
+async fn generated_objects_get_the_answers_of_the_newest_upstream() {
+    compare(KubernetesVersion::NEWEST).await;
+}
+
+async fn compare(version: KubernetesVersion) {
+    let cluster = Cluster::start_as(version).await;
+    let features = cluster.options.features;
     let peer = Peer::start(&cluster).await;
     let pair = Pair::new(&cluster, &peer).await;
     let chosen = std::env::var("KEELSON_GENERATED").ok().map(|r| Regex::new(&r).unwrap());
-    let known = known_differences();
+    let known = known_differences(version);
+    let reworded = any_of(include_str!("reworded.txt").lines());
     let step = if crate::is_full_run() {
         FULL_RUN_SAMPLE_STEP
     } else {
         SAMPLE_STEP
     };
     let (mut seen, mut count, mut wrong) = (HashSet::new(), 0, Vec::new());
-    for kind in alike::kinds() {
+    for kind in alike::kinds_in(&features) {
         let served = kind.served();
         if !seen.insert(served.id) {
             continue;
         }
         let schemas = schemas(&pair.peer, &served.api_version()).await;
-        let changes = Generator::new(&schemas).changes(served.type_id().unwrap(), &kind.object);
+        let changes = Generator::new(&schemas, version).changes(served.type_id().unwrap(), &kind.object);
         for verb in [Verb::Create, Verb::Update, Verb::Status] {
             if verb == Verb::Update {
                 pair.make(&kind.path, &kind.object).await;
@@ -140,7 +159,12 @@ async fn generated_objects_get_the_answers_of_upstream() {
                 !known.is_match(title) && chosen.as_ref().map_or(i % step == 0, |r| r.is_match(title))
             });
             let differences = stream::iter(cases).map(async |(_, (title, change))| {
-                let [ours, peer] = send(&pair, &kind, verb, change).await.map(|a| outcome(&a, change));
+                let responses = send(&pair, &kind, verb, change).await;
+                let is_reworded = version == KubernetesVersion::NEWEST && reworded.is_match(&title);
+                if is_reworded && responses.iter().all(|response| response.code == 422) {
+                    return None;
+                }
+                let [ours, peer] = responses.map(|response| outcome(&response, change));
                 (ours != peer).then(|| format!("{title}\n{}", alike::difference(&ours, &peer)))
             });
             let differences: Vec<_> = differences.buffered(AT_ONCE).collect().await;
@@ -149,7 +173,6 @@ async fn generated_objects_get_the_answers_of_upstream() {
         }
     }
     assert!(wrong.is_empty(), "{} of {count}\n{}", wrong.len(), wrong.join("\n"));
-    let features = Default::default();
     let mut stored = keelson_kinds::served(&features).filter(|k| k.is_stored() && k.version == "v1");
     let missed = stored.find(|kind| !seen.contains(&kind.id));
     assert_eq!(missed.map(|kind| &kind.kind), None, "a kind has no object in cases/");

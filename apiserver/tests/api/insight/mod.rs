@@ -15,12 +15,15 @@ use super::*;
 use keelson_apiserver::Options;
 use keelson_insight::{Part, RESOURCES};
 use keelson_machinery::tree::{items, text};
+use keelson_upstream::{Features, KubernetesVersion};
 
 const ROOT: &str = "/apis/insight.keelson.io/v1alpha1";
 const SECRETS: &str = "/api/v1/namespaces/default/secrets";
 
 async fn start_with(dir: tempfile::TempDir, change: impl FnOnce(&mut Options)) -> Cluster {
     Cluster::start_with(dir, Store::Embedded, |options| {
+        // The newest version has the most kinds, which the tests of rights and costs walk.
+        options.features = Features::new(KubernetesVersion::NEWEST);
         options.insight.parts = Part::ALL.map(|(_, part)| part).into();
         options.insight.history_bytes = 64 << 20;
         options.kubelet.ca = None;
