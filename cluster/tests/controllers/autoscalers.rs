@@ -3,6 +3,7 @@ use crate::plain::{BOATS, boat, define_boats, delete, get, patch, post, shows};
 use crate::world::{World, now, until};
 use keelson_client::transport::{BoxError, full};
 use keelson_client::{Body, Client, Transport};
+use keelson_upstream::{Features, KubernetesVersion};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -36,7 +37,11 @@ impl Transport for Adapter {
 
 /// A world in which only the autoscaler runs, with the Boat `web` and its two ready pods.
 async fn start() -> (World, Answers, DropGuard) {
-    let w = World::without_components().await;
+    start_with(Features::default()).await
+}
+
+async fn start_with(features: Features) -> (World, Answers, DropGuard) {
+    let w = World::with_only_the_api(features).await;
     define_boats(&w).await;
     post(&w, BOATS, boat("web")).await;
     let core = "/api/v1/namespaces/default";
@@ -71,6 +76,7 @@ async fn start() -> (World, Answers, DropGuard) {
         )
     };
     let options = keelson_controllers::Options {
+        features,
         controllers: vec!["horizontal-pod-autoscaler-controller".into()],
         autoscaler: keelson_controllers::AutoscalerOptions {
             sync_period: Duration::from_millis(100),
@@ -272,4 +278,26 @@ async fn too_many_metrics_are_not_read() {
     let message = condition(&w, "LimitExceeded").await;
     assert_eq!(message, "the autoscaler's metrics exceed the limit of 100; use fewer");
     w.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_autoscaler_leaves_only_the_zero_that_it_has_set() {
+    let (world, answers, _running) = start_with(Features::new(KubernetesVersion::V1_37)).await;
+    let set_queue = |length: &str| {
+        answers
+            .lock()
+            .insert(QUEUE.into(), json!({"items": [{"value": length}]}))
+    };
+    set_queue("0");
+    let queue = json!({"type": "External", "external": {"metric": {"name": "queue"}, "target": average("10")}});
+    create(&world, "web", json!([queue])).await;
+    patch(&world, AUTOSCALER, json!({"spec": {"minReplicas": 0}})).await;
+    condition(&world, "ScaledToZero").await;
+    shows(&world, TARGET, "/spec/replicas", json!(0)).await;
+    shows(&world, AUTOSCALER, "/status/conditions/0/observedGeneration", json!(2)).await;
+    set_queue("30");
+    shows(&world, TARGET, "/spec/replicas", json!(3)).await;
+    patch(&world, TARGET, json!({"spec": {"replicas": 0}})).await;
+    condition(&world, "ScalingDisabled").await;
+    world.stop().await;
 }

@@ -116,3 +116,51 @@ async fn pods_share_a_claim_that_is_moved_to_where_they_fit() {
     );
     w.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn taints_keep_claims_off_devices_and_evict_their_pods() {
+    let world = World::newest().await;
+    world.node("b").await;
+    resources(&world, "deviceclasses")
+        .create("gpu", json!({"spec": {}}))
+        .await;
+    let rules = resources(&world, "devicetaintrules");
+    let pods = world.core("pods");
+    let rule = |effect| json!({"spec": {"deviceSelector": {"pool": "b"}, "taint": {"key": "hot", "effect": effect}}});
+    rules.create("hot", rule("NoSchedule")).await;
+    rules.await_set("hot", "/status/conditions").await;
+    publish(&world).await;
+    for (name, key) in [("tolerant", "hot"), ("plain", "other")] {
+        let tolerations =
+            ["NoSchedule", "NoExecute"].map(|effect| json!({"key": key, "operator": "Exists", "effect": effect}));
+        let request = json!({"name": "r", "exactly": {"deviceClassName": "gpu", "tolerations": tolerations}});
+        resources(&world, CLAIMS)
+            .create(name, json!({"spec": {"devices": {"requests": [request]}}}))
+            .await;
+        world
+            .create_pod(
+                name,
+                json!({"resourceClaims": [{"name": "c", "resourceClaimName": name}]}),
+            )
+            .await;
+        pods.await_set("tolerant", NODE).await;
+    }
+    world.await_unscheduled("plain", "cannot allocate all claims").await;
+    rules.patch("hot", rule("None")).await;
+    pods.await_set("plain", NODE).await;
+
+    rules.patch("hot", rule("NoExecute")).await;
+    pods.await_gone("plain").await;
+    rules
+        .await_eq("hot", "/status/conditions/0/reason", "Completed".into())
+        .await;
+    assert!(pods.get("tolerant", "/metadata/deletionTimestamp").await.is_null());
+
+    let device = resources(&world, CLAIMS).get("tolerant", DEVICE).await;
+    let broken = json!({"name": device, "taints": [{"key": "broken", "effect": "NoExecute"}]});
+    resources(&world, "resourceslices")
+        .patch("b", json!({"spec": {"devices": [broken]}}))
+        .await;
+    pods.await_gone("tolerant").await;
+    world.stop().await;
+}

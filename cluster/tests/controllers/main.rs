@@ -29,6 +29,7 @@ mod rest;
 mod scheduling;
 mod standby;
 mod statefulsets;
+mod storage_migration;
 mod tokens;
 mod typed;
 mod unreadable;

@@ -7,6 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use keelson_apiserver as apiserver;
 use keelson_client::{Api, Client, DeleteParams, Event, Health, Informer, ListParams, Patch, PatchParams};
 use keelson_kvstore as kvstore;
+use keelson_upstream::{Features, KubernetesVersion};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
 use std::future::Future;
@@ -54,7 +55,7 @@ impl World {
 
     /// With other settings for the controllers.
     pub async fn start_with(settings: keelson_controllers::Options) -> Self {
-        let world = Self::without_components().await;
+        let world = Self::with_only_the_api(settings.features).await;
         world.components(settings);
         world
     }
@@ -68,6 +69,20 @@ impl World {
 
     /// Only the datastore and the API server.
     pub async fn without_components() -> Self {
+        Self::with_only_the_api(Features::default()).await
+    }
+
+    /// Starts all components with the newest Kubernetes version.
+    pub async fn newest() -> Self {
+        Self::start_with(keelson_controllers::Options {
+            features: Features::new(KubernetesVersion::NEWEST),
+            ..Default::default()
+        })
+        .await
+    }
+
+    /// Starts an API server with these features, and no other component.
+    pub async fn with_only_the_api(features: Features) -> Self {
         // What the components say is shown with a test that fails; `RUST_LOG` asks for more.
         let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
         let _ = tracing_subscriber::fmt()
@@ -90,7 +105,7 @@ impl World {
             service_account_keys: vec![file("tls.key"), testdata("rsa.key"), testdata("p256.key")],
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
             service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],
-            features: Default::default(),
+            features,
             master_lease_ttl: Some(Duration::from_secs(15)),
             node_port_range: (30000, 32767),
             kubelet: Default::default(),
@@ -123,6 +138,10 @@ impl World {
 
     /// Starts the controllers and the scheduler.
     pub fn components(&self, settings: keelson_controllers::Options) {
+        let scheduler = keelson_scheduler::Options {
+            features: settings.features,
+            ..Default::default()
+        };
         let (server, stop, health) = (self.server.clone(), self.stop.clone(), self.health.clone());
         tokio::spawn(async move {
             let options = keelson_controllers::Options {
@@ -154,8 +173,16 @@ impl World {
         .with_health(self.health.clone());
         let stop = self.stop.clone();
         tokio::spawn(async move {
-            keelson_scheduler::run(Default::default(), client, stop).await.unwrap();
+            keelson_scheduler::run(scheduler, client, stop).await.unwrap();
         });
+    }
+
+    /// Returns what the datastore has under a key, as text.
+    pub async fn stored(&self, key: &str) -> String {
+        use keelson_storage::Storage;
+        let storage = keelson_embedded_storage::new(self.store.kv());
+        let (record, _) = storage.get(key.as_bytes()).await.unwrap();
+        String::from_utf8_lossy(&record.unwrap().value).into_owned()
     }
 
     /// Stores a value under `key` that is no object.

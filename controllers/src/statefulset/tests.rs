@@ -3,6 +3,7 @@
 use super::plan::{Step, plan};
 use super::*;
 use crate::common::rig::slim;
+use keelson_upstream::{Features, KubernetesVersion};
 use serde_json::{Value, json};
 
 const NOW: &str = "2026-01-01T01:00:00Z";
@@ -244,7 +245,7 @@ fn the_update_is_complete_when_all_pods_are_updated_and_ready() {
     ] {
         let set = set(json!({"replicas": 2, "minReadySeconds": 5, "updateStrategy": {"type": strategy}}));
         let before = from(json!({"currentRevision": "old", "updateRevision": "new"}));
-        let s = status::calculate(&set, before, &pods(&set, have), None, NOW.parse().unwrap());
+        let s = status::calculate(&set, before, &pods(&set, have), &[], NOW.parse().unwrap());
         let found = [
             Some(s.replicas),
             s.ready_replicas,
@@ -254,5 +255,37 @@ fn the_update_is_complete_when_all_pods_are_updated_and_ready() {
         ];
         assert_eq!(found.map(Option::unwrap_or_default), counts, "{have}");
         assert_eq!(s.current_revision.unwrap(), current, "{have}");
+    }
+}
+
+#[test]
+fn a_rolling_update_keeps_within_max_unavailable() {
+    let features = Features::new(KubernetesVersion::V1_37);
+    for (policy, limit, have, expected) in [
+        ("OrderedReady", json!(2), "0:old 1:old 2:old 3:old", "3 2"),
+        ("OrderedReady", json!(2), "0:old 1:old 2 3:unready", ""),
+        ("OrderedReady", json!("1%"), "0:old 1:old 2:old 3:old", "3"),
+        ("OrderedReady", json!("100%"), "0:old 1:old 2:old 3:old", "3 2 1"),
+        ("Parallel", json!(2), "0:old 1:old 2:old 3:unready", "2"),
+        ("Parallel", json!(2), "0:old 1:old 2:old:deleted", ""),
+        ("Parallel", json!(1), "0:old 1:old:unready 2:old 3:old", "1"),
+    ] {
+        let strategy = json!({"rollingUpdate": {"partition": 1, "maxUnavailable": limit}});
+        let set = set(json!({"replicas": 4, "podManagementPolicy": policy, "updateStrategy": strategy}));
+        let plan = plan(
+            &set,
+            &pods(&set, have),
+            "new",
+            &|_| None,
+            NOW.parse().unwrap(),
+            &features,
+        );
+        let deletions = plan
+            .stages
+            .iter()
+            .flatten()
+            .filter(|(_, steps)| matches!(steps[..], [Step::DeletePod(_)]));
+        let ordinals: Vec<String> = deletions.map(|(ordinal, _)| ordinal.to_string()).collect();
+        assert_eq!(ordinals.join(" "), expected, "{policy} {limit} {have}");
     }
 }
