@@ -151,6 +151,9 @@ fn upgrade(commits: &[&str], upgrade_machines: fn(&[Machine], &str)) {
     }
     wait_for_roles(a, &THREE);
     let databases = machines.each_ref().map(|node| Database::start(a, node));
+    a.sh("kubectl create deployment web --image=localhost/keelson/demo:1.0; kubectl rollout status deployment web");
+    let deployed = || a.sh("kubectl get replicasets,pods -l app=web -o name");
+    let deployed_before = deployed();
 
     let stop = &AtomicBool::new(false);
     let acknowledged: Vec<String> = std::thread::scope(|scope| {
@@ -158,6 +161,13 @@ fn upgrade(commits: &[&str], upgrade_machines: fn(&[Machine], &str)) {
         let upgraded = scope.spawn(|| {
             for binary in &binaries[1..] {
                 upgrade_machines(&machines, binary);
+            }
+            for (from, to) in [("1.35", "1.37"), ("1.37", "1.35")] {
+                for master in [a, b, c] {
+                    assert!(master.sh("kubectl get --raw /version").contains(&format!("v{from}.")));
+                }
+                a.sh_eventually(&format!("keelson upgrade --kubernetes {to} --check"));
+                a.sh(&format!("keelson upgrade --kubernetes {to}"));
             }
         });
         let upgraded = upgraded.join();
@@ -167,6 +177,7 @@ fn upgrade(commits: &[&str], upgrade_machines: fn(&[Machine], &str)) {
     });
     println!("  {} writes during the upgrade", acknowledged.len());
     assert!(acknowledged.len() > 10);
+    assert_eq!(deployed(), deployed_before);
     for master in [a, b, c] {
         let listed = master.sh("kubectl get configmaps -o name");
         let listed: BTreeSet<_> = listed.split_inclusive('\n').collect();

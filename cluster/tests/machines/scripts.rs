@@ -25,6 +25,9 @@ pub fn cases() -> Vec<Case> {
         alone("operator: new keys and a new program for all machines", || {
             run("operator/run", &["fleet"])
         }),
+        alone("operator: Kubernetes 1.37, pod certificates, and back to 1.35", || {
+            run("operator/run", &["kubernetes"])
+        }),
         alone("operator: another CNI and another proxy", || {
             run("operator/run", &["cni"])
         }),
