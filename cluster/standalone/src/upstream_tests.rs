@@ -1,6 +1,6 @@
 //! Everything in `upstream/facts` is either in the code, or has a stated status in `upstream/status`.
 //!
-//! The tests are here because this crate sees all five components. They need no network.
+//! The tests are here because this crate sees all five components. Only the last needs a network.
 
 use crate::kube_proxy::KubeProxyArgs;
 use crate::kubelet::KubeletArgs;
@@ -135,7 +135,7 @@ fn every_flag_and_configuration_key_is_known() {
         command
             .unwrap()
             .get_arguments()
-            .any(|known| known.get_long() == Some(flag))
+            .any(|known| known.get_long() == Some(flag) || known.get_all_aliases().unwrap_or_default().contains(&flag))
     });
     assert_covered("configuration", |name| {
         let (component, key) = name.split_once('/').unwrap();
@@ -331,4 +331,14 @@ fn the_manual_lists_what_is_missing() {
         format!("\n## Gates that can be switched\n\n{}.\n", switchable.map(Gate::name).collect::<Vec<_>>().join(", ")),
     ];
     expect_test::expect_file![format!("{ROOT}/docs/reference/kubernetes-status.md")].assert_eq(&page.concat());
+}
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs Go, and downloads upstream's modules")]
+fn the_facts_are_what_the_tool_extracts() {
+    let checked = std::process::Command::new(format!("{ROOT}/upstream/follow"))
+        .arg("--check")
+        .output()
+        .unwrap();
+    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
 }

@@ -13,6 +13,8 @@ mod flags;
 #[allow(dead_code, reason = "other test programs use the rest")]
 #[path = "../../../kvstore/server/tests/common/free.rs"]
 mod free;
+#[cfg(feature = "system-tests")]
+mod outside;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
