@@ -63,6 +63,7 @@ nav:
           - docs/guides/control-plane.md
           - docs/guides/across-networks.md
           - docs/guides/backup-and-upgrade.md
+          - docs/guides/kubernetes-versions.md
           - docs/guides/import.md
           - docs/guides/node.md
           - docs/guides/production.md
@@ -98,6 +99,7 @@ nav:
       - Security:
           - docs/guides/security.md
           - docs/guides/tls.md
+          - docs/guides/pod-certificates.md
           - docs/guides/identity.md
           - docs/guides/credentials.md
           - docs/guides/pod-security.md
@@ -119,6 +121,7 @@ nav:
       - docs/reference/etcd-compatibility.md
       - docs/reference/limits.md
       - docs/reference/limitations.md
+      - docs/reference/kubernetes-status.md
   - Design:
       - docs/design/how-keelson-works.md
       - ARCHITECTURE.md
