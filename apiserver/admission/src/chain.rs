@@ -2,14 +2,14 @@
 use super::dynamic::{Dynamic, Invocations};
 use super::{
     Operation, Plugin, Request, certificates, device_access, escalation, ingress, limit_ranger, namespace, node,
-    optional, pod, pod_security, quota, runtime_class, service_account, signers, storage, topology, workers,
+    optional, owner_references, pod, pod_resize, pod_security, quota, runtime_class, service_account, signers, storage,
+    toleration_restriction, topology, workers,
 };
-use keelson_api_common::Attributes;
 use keelson_auth::Authorizer;
 use keelson_auth::rbac::Rbac;
 use keelson_kinds::objects::{Caches, Objects};
 use keelson_machinery::status::ApiError;
-use keelson_upstream::Features;
+use keelson_upstream::{Features, KubernetesVersion};
 use keelson_webhooks::Dialer;
 use serde_json::Value;
 use std::sync::Arc;
@@ -34,6 +34,7 @@ pub const PLUGINS: &[&str] = &[
     "CertificateSubjectRestriction",
     "DefaultIngressClass",
     "PodTopologyLabels",
+    "PodResizeValidator",
     "MutatingAdmissionPolicy",
     "MutatingAdmissionWebhook",
     "ValidatingAdmissionPolicy",
@@ -49,6 +50,11 @@ pub const OPTIONAL_PLUGINS: &[&str] = &[
     "PodNodeSelector",
     "ExtendedResourceToleration",
     "DenyServiceExternalIPs",
+    "NamespaceExists",
+    "PodTolerationRestriction",
+    "EventRateLimit",
+    "ImagePolicyWebhook",
+    "OwnerReferencesPermissionEnforcement",
 ];
 
 /// Which plugins run, and their settings.
@@ -126,6 +132,7 @@ impl Chain {
         let mut first: Vec<Box<dyn Plugin>> = vec![
             Box::new(optional::NamespaceAutoProvision(objects.clone())),
             Box::new(namespace::Lifecycle::new(objects.clone())),
+            Box::new(optional::NamespaceExists(objects.clone())),
             Box::new(optional::AntiAffinityTopology),
             Box::new(limit_ranger::LimitRanger::new(objects.clone())),
             Box::new(service_account::ServiceAccount::new(objects.clone())),
@@ -140,6 +147,10 @@ impl Chain {
             Box::new(pod::Priority::new(objects.clone())),
             Box::new(pod::DefaultTolerationSeconds {
                 seconds: options.toleration_seconds,
+            }),
+            Box::new(toleration_restriction::TolerationRestriction {
+                objects: objects.clone(),
+                configuration: options.settings.tolerations.clone(),
             }),
             Box::new(optional::ExtendedResourceToleration),
             Box::new(storage::DefaultClass(objects.clone())),
@@ -157,6 +168,9 @@ impl Chain {
             Box::new(device_access::AdminAccess(objects.clone())),
             Box::new(escalation::Escalation::new(rbac, authorizer.clone())),
         ];
+        if options.features.version() >= KubernetesVersion::V1_36 {
+            first.push(Box::new(pod_resize::ResizeValidator(objects.clone())));
+        }
         let mut last: Vec<Box<dyn Plugin>> = vec![
             // After the webhooks, so that none of them can forge the requester.
             Box::new(certificates::Requester),
@@ -172,6 +186,24 @@ impl Chain {
             last,
             authorizer,
         }
+    }
+
+    /// Adds the enabled plugins that need a configuration or the served kinds.
+    pub fn with_configured_plugins(mut self, caches: &Arc<dyn Caches>, options: &ChainOptions) -> Result<Self, String> {
+        if let Some(plugin) = options.settings.event_rate_limit()? {
+            self.first.push(Box::new(plugin));
+        }
+        if let Some(plugin) = options.settings.image_policy()? {
+            self.first.push(Box::new(plugin));
+        }
+        let owners = owner_references::OwnerPermissions {
+            authorizer: self.authorizer.clone(),
+            caches: caches.clone(),
+        };
+        if is_enabled(options, owners.name()) {
+            self.first.push(Box::new(owners));
+        }
+        Ok(self)
     }
 
     /// Adds webhooks and policies. Returns when all that are stored are in force.
@@ -228,17 +260,7 @@ impl Chain {
     /// Whether who may update may also create: a PUT of an object that is not there does
     /// (upstream: handlers/update.go, withAuthorization).
     pub async fn authorize_create(&self, request: &Request<'_>) -> Result<(), ApiError> {
-        let asked = Attributes {
-            user: request.user.clone(),
-            verb: "create".into(),
-            namespace: request.namespace.into(),
-            group: request.resource.group.to_string(),
-            version: request.resource.version.to_string(),
-            resource: request.resource.plural.to_string(),
-            name: request.name.into(),
-            is_resource: true,
-            ..Attributes::default()
-        };
+        let asked = request.attributes("create");
         self.authorizer.authorize(&asked).await.require(&asked)
     }
 }
@@ -279,17 +301,26 @@ mod tests {
 
     #[tokio::test]
     async fn each_flag_switches_the_one_plugin_of_its_name() {
-        let usual = running(&ChainOptions::default());
+        let newest = ChainOptions {
+            features: Features::new(KubernetesVersion::NEWEST),
+            ..ChainOptions::default()
+        };
+        let usual = running(&newest);
         // Webhooks and policies are not in these lists.
         for name in PLUGINS.iter().filter(|name| !name.contains("Admission")) {
             let options = ChainOptions {
                 disabled_plugins: vec![(*name).to_owned()],
-                ..ChainOptions::default()
+                ..newest.clone()
             };
             assert_eq!(running(&options).len(), usual.len() - 1, "{name}");
         }
-        for name in OPTIONAL_PLUGINS {
-            let mut options = ChainOptions::default();
+        let added_later = [
+            "EventRateLimit",
+            "ImagePolicyWebhook",
+            "OwnerReferencesPermissionEnforcement",
+        ];
+        for name in OPTIONAL_PLUGINS.iter().filter(|name| !added_later.contains(name)) {
+            let mut options = newest.clone();
             options.settings.enabled_plugins.push((*name).to_owned());
             assert_eq!(running(&options).len(), usual.len() + 1, "{name}");
         }

@@ -8,7 +8,7 @@
 // Proving that compiled CEL is `Send` takes more steps than the default allows.
 #![recursion_limit = "256"]
 
-use keelson_api_common::{DeleteOptions, UserInfo, Warnings};
+use keelson_api_common::{Attributes, DeleteOptions, UserInfo, Warnings};
 use keelson_kinds::Kind;
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
@@ -21,13 +21,17 @@ mod chain;
 mod device_access;
 mod dynamic;
 mod escalation;
+mod event_rate_limit;
+mod image_policy;
 mod ingress;
 mod limit_ranger;
 mod mountable_secrets;
 mod namespace;
 mod node;
 mod optional;
+mod owner_references;
 mod pod;
+mod pod_resize;
 mod pod_security;
 mod policies;
 mod quota;
@@ -36,6 +40,7 @@ mod service_account;
 mod settings;
 mod signers;
 mod storage;
+mod toleration_restriction;
 mod topology;
 pub mod workers;
 
@@ -108,6 +113,25 @@ pub trait Plugin: Send + Sync {
 impl Request<'_> {
     fn is(&self, group: &str, plural: &str, subresource: &str) -> bool {
         self.resource.is(group, plural) && self.subresource == subresource
+    }
+
+    fn writes_pod(&self) -> bool {
+        self.is("", "pods", "") && self.operation != Operation::Delete
+    }
+
+    /// Returns what an authorizer is asked to learn whether the user may also apply `verb` to the object.
+    fn attributes(&self, verb: &str) -> Attributes {
+        Attributes {
+            user: self.user.clone(),
+            verb: verb.into(),
+            namespace: self.namespace.into(),
+            group: self.resource.group.to_string(),
+            version: self.resource.version.to_string(),
+            resource: self.resource.plural.to_string(),
+            name: self.name.into(),
+            is_resource: true,
+            ..Attributes::default()
+        }
     }
 
     /// A refusal in upstream's form: `pods "x" is forbidden: why`.

@@ -12,10 +12,6 @@ use std::sync::Arc;
 const CONTAINER_LISTS: [&str; 3] = ["initContainers", "containers", "ephemeralContainers"];
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-fn writes_pod(r: &Request<'_>) -> bool {
-    r.is("", "pods", "") && r.operation != Operation::Delete
-}
-
 fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     CONTAINER_LISTS.iter().flat_map(|list| items(&pod["spec"][list]))
 }
@@ -46,6 +42,27 @@ impl Plugin for NamespaceAutoProvision {
     }
 }
 
+/// The plugin that refuses writes in a namespace that does not exist. NamespaceLifecycle does that too.
+pub struct NamespaceExists(pub Arc<dyn Objects>);
+
+#[async_trait::async_trait]
+impl Plugin for NamespaceExists {
+    fn name(&self) -> &'static str {
+        "NamespaceExists"
+    }
+
+    async fn validate(&self, request: &Request<'_>, _object: &Value) -> Result<(), ApiError> {
+        if request.resource.namespaced
+            && core_object(&self.0, "namespaces", "", request.namespace)
+                .await?
+                .is_none()
+        {
+            return Err(ApiError::not_found("", "namespaces", request.namespace));
+        }
+        Ok(())
+    }
+}
+
 /// A pod may keep other pods off its node, but not off a whole zone.
 pub struct AntiAffinityTopology;
 
@@ -62,7 +79,7 @@ impl Plugin for AntiAffinityTopology {
             .map(|term| text(&term["topologyKey"]))
             .find(|key| *key != HOSTNAME)
         {
-            Some(key) if writes_pod(r) => {
+            Some(key) if r.writes_pod() => {
                 let field = "affinity.PodAntiAffinity.RequiredDuringScheduling";
                 Err(r.forbidden(
                     pod,
@@ -78,7 +95,7 @@ impl Plugin for AntiAffinityTopology {
 pub struct AlwaysPullImages;
 
 fn has_new_image(r: &Request<'_>, pod: &Value) -> bool {
-    writes_pod(r)
+    r.writes_pod()
         && r.old.is_none_or(|old| {
             let before: HashSet<&Value> = containers(old).map(|c| &c["image"]).collect();
             containers(pod).any(|new| !before.contains(&new["image"]))
@@ -170,7 +187,7 @@ impl PodNodeSelector {
 
     /// The selectors of a new pod and its namespace together; empty for other requests.
     async fn merged(&self, r: &Request<'_>, pod: &Value) -> Result<Map<String, Value>, ApiError> {
-        if !writes_pod(r) || r.operation != Operation::Create {
+        if !r.writes_pod() || r.operation != Operation::Create {
             return Ok(Map::new());
         }
         let namespace = core_object(&self.objects, "namespaces", "", r.namespace)
@@ -229,7 +246,7 @@ impl Plugin for ExtendedResourceToleration {
     }
 
     async fn mutate(&self, r: &Request<'_>, pod: &mut Value) -> Result<(), ApiError> {
-        if !writes_pod(r) {
+        if !r.writes_pod() {
             return Ok(());
         }
         let requested = containers(pod)

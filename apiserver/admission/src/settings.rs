@@ -1,5 +1,7 @@
 //! What flags and the AdmissionConfiguration file say about admission.
-use super::pod_security;
+use super::event_rate_limit::{self, EventRateLimit};
+use super::image_policy::{self, ImagePolicy};
+use super::{pod_security, toleration_restriction};
 use keelson_api_common::config_file;
 use keelson_machinery::tree::{entries, items};
 use keelson_webhooks::Credentials;
@@ -17,6 +19,7 @@ pub struct Settings {
     pub enabled_plugins: Vec<String>,
     configurations: BTreeMap<String, Value>,
     pub(super) pod_security: pod_security::Config,
+    pub(super) tolerations: toleration_restriction::Configuration,
     pub(super) mutating_credentials: Credentials,
     pub(super) validating_credentials: Credentials,
 }
@@ -76,11 +79,43 @@ impl Settings {
                 }
             }
             "PodSecurity" => self.pod_security = pod_security::Config::parse(&configuration)?,
+            toleration_restriction::NAME if self.enabled_plugins.contains(&section.name) => {
+                self.tolerations = toleration_restriction::Configuration::parse(&configuration)?;
+            }
+            event_rate_limit::NAME | image_policy::NAME if self.enabled_plugins.contains(&section.name) => {}
             "ResourceQuota" => {}
             plugin => tracing::warn!(plugin, "no admission plugin reads this section of the configuration"),
         }
         self.configurations.insert(section.name, configuration);
         Ok(())
+    }
+
+    /// Fails if an enabled plugin lacks its configuration, or cannot use it.
+    pub fn check(&self) -> Result<(), String> {
+        self.event_rate_limit()?;
+        self.image_policy().map(drop)
+    }
+
+    pub(super) fn event_rate_limit(&self) -> Result<Option<EventRateLimit>, String> {
+        self.create_if_enabled(event_rate_limit::NAME, EventRateLimit::new)
+    }
+
+    pub(super) fn image_policy(&self) -> Result<Option<ImagePolicy>, String> {
+        self.create_if_enabled(image_policy::NAME, ImagePolicy::new)
+    }
+
+    fn create_if_enabled<P>(&self, name: &str, create: fn(&Value) -> Result<P, String>) -> Result<Option<P>, String> {
+        if !self.enabled_plugins.iter().any(|enabled| enabled == name) {
+            return Ok(None);
+        }
+        let Some(section) = self.configuration(name) else {
+            return Err(format!(
+                "admission plugin {name} needs a section in --admission-control-config-file"
+            ));
+        };
+        create(section)
+            .map(Some)
+            .map_err(|error| format!("configuration of admission plugin {name}: {error}"))
     }
 
     /// A plugin's section of the file, with its `apiVersion` and `kind`.

@@ -28,7 +28,7 @@ mod token_webhook;
 pub mod tokens;
 pub mod x509;
 
-pub use review_client::WebhookOptions;
+pub use review_client::{ReviewClient, ReviewKind, TIMEOUT_MAX as REVIEW_TIMEOUT_MAX, WebhookOptions};
 
 /// Sources of identities and decisions outside the cluster. By default there are none.
 #[derive(Clone, Debug, Default)]

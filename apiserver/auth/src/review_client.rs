@@ -1,4 +1,4 @@
-//! Posts TokenReviews or SubjectAccessReviews to a webhook, and caches their status.
+//! Posts TokenReviews, SubjectAccessReviews or ImageReviews to a webhook, and caches their status.
 use bytes::Bytes;
 use keelson_api_common::expiring::Cache;
 use keelson_webhooks::client::WebhookClient;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest wait for a review, retries included.
-pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(30);
+pub const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A webhook as flags describe it.
@@ -24,18 +24,20 @@ pub struct WebhookOptions {
 }
 
 /// What a webhook reviews.
-pub(super) struct ReviewKind {
+pub struct ReviewKind {
     pub group: &'static str,
     pub kind: &'static str,
     /// The field of the status that is true in a positive answer.
     pub verdict: &'static str,
 }
 
-pub(super) struct ReviewClient {
+/// A client of one webhook that fills in the status of reviews.
+pub struct ReviewClient {
     client: WebhookClient,
     kind: ReviewKind,
     pub options: WebhookOptions,
     timeout: Duration,
+    first_backoff: Duration,
     cache: Cache<Result<Arc<Value>, String>>,
 }
 
@@ -46,8 +48,14 @@ impl ReviewClient {
             kind,
             options,
             timeout,
+            first_backoff: FIRST_BACKOFF,
             cache: Cache::default(),
         })
+    }
+
+    /// Sets the pause before the first retry.
+    pub fn with_first_backoff(self, first_backoff: Duration) -> Self {
+        ReviewClient { first_backoff, ..self }
     }
 
     /// The status that the webhook gives to `spec`.
@@ -72,7 +80,7 @@ impl ReviewClient {
     }
 
     async fn call(&self, body: Bytes) -> Result<Arc<Value>, String> {
-        let answer = tokio::time::timeout(self.timeout, self.client.post(body, FIRST_BACKOFF)).await;
+        let answer = tokio::time::timeout(self.timeout, self.client.post(body, self.first_backoff)).await;
         let answer = answer
             .map_err(|_| format!("the webhook did not answer in {:?}", self.timeout))?
             .map_err(|e| e.to_string())?;

@@ -84,6 +84,8 @@ pub(super) async fn compose(
         workers: access.workers.clone(),
     };
     let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), &plugins)
+        .with_configured_plugins(&caches, &plugins)
+        .map_err(|error| failed("set up admission")(&error))?
         .restricting_workers(objects.clone(), &caches, &plugins)
         .map_err(|e| failed("restrict workers")(&e))?;
     let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints);

@@ -43,6 +43,7 @@ mod long_lists;
 mod masters;
 mod metrics;
 mod nodes;
+mod optional_plugins;
 mod owners;
 mod peer;
 mod pod_security;

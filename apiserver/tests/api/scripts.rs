@@ -113,9 +113,14 @@ async fn judge(stock: &User, ours: &User, step: &Value, written_at: &mut Instant
 async fn run(file: &str) {
     let ours = Cluster::start().await;
     let peer = Peer::start_with(&ours, &["--watch-cache=false".to_owned()]).await;
+    compare(file, &peer.admin, &ours.admin()).await;
+}
+
+/// Sends the requests of a file to both servers, and fails if any response differs.
+pub async fn compare(file: &str, stock: &User, ours: &User) {
     let (mut faults, mut written_at) = (String::new(), Instant::now());
     for step in requests(file) {
-        faults += &judge(&peer.admin, &ours.admin(), &step, &mut written_at).await;
+        faults += &judge(stock, ours, &step, &mut written_at).await;
     }
     assert!(faults.is_empty(), "{faults}");
 }

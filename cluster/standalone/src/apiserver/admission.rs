@@ -35,6 +35,7 @@ impl AdmissionArgs {
                 .read_file(path)
                 .map_err(|e| Failure::new(format!("--admission-control-config-file: {e}")))?;
         }
+        settings.check().map_err(Failure::new)?;
         Ok(settings)
     }
 

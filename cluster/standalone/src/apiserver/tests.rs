@@ -78,7 +78,9 @@ fn modes_and_plugins() {
         ("--authorization-mode=RBAC,ABAC", "this mode is not built"),
         ("--authorization-mode=rbac", "\"rbac\" is not a valid mode"),
         ("--authorization-mode=RBAC,RBAC", "has mode specified more than once"),
-        ("--enable-admission-plugins=EventRateLimit", "this plugin is not built"),
+        ("--enable-admission-plugins=AlwaysDeny", "it would refuse every write"),
+        ("--enable-admission-plugins=EventRateLimit", "needs a section"),
+        ("--enable-admission-plugins=ImagePolicyWebhook", "needs a section"),
         ("--enable-admission-plugins=Quota", "plugin \"Quota\" is unknown"),
         ("--allow-privileged=false", "privileged containers cannot be forbidden"),
     ] {
