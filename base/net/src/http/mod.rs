@@ -13,7 +13,8 @@ use crate::Connection;
 use crate::client::BoxError;
 use crate::http2::ServerLimits;
 use hyper::body::{Body, Incoming};
-use hyper::{Request, Response, StatusCode, Version};
+use hyper::header::CONTENT_LENGTH;
+use hyper::{Method, Request, Response, StatusCode, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use std::convert::Infallible;
@@ -65,12 +66,22 @@ impl Connection {
     where
         H: Fn(Request<Incoming>) -> F,
         F: Future<Output = Response<B>>,
+        B: Body,
     {
+        // hyper leaves the body out by itself only in HTTP/1. In HTTP/2 a client resets the stream when it gets one.
+        let omits_body = request.method() == Method::HEAD && request.version() == Version::HTTP_2;
         let _request = self.activity.begin(request.version() < Version::HTTP_2);
         let handled = (request.headers().keys_len() <= HEADERS_MAX).then(|| handle(request));
         async move {
             let response = match handled {
-                Some(handled) => handled.await.map(Some),
+                Some(handled) => {
+                    let response = handled.await;
+                    if omits_body {
+                        without_body(response)
+                    } else {
+                        response.map(Some)
+                    }
+                }
                 None => {
                     let mut refusal = Response::new(None);
                     *refusal.status_mut() = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
@@ -80,6 +91,14 @@ impl Connection {
             Ok(response.map(|body| TrackedBody { body, _request }))
         }
     }
+}
+
+/// Returns the response to HEAD: it states the length of the body, if that is known, and has none.
+fn without_body<B: Body>(mut response: Response<B>) -> Response<Option<B>> {
+    if let Some(length) = response.body().size_hint().exact().filter(|length| *length > 0) {
+        response.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
+    }
+    response.map(|_| None)
 }
 
 /// Serves requests until the client leaves or stays silent, or until `stop`. Requests in flight may then finish.

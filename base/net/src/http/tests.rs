@@ -123,3 +123,19 @@ async fn a_query_may_have_any_visible_character() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_response_to_head_has_no_body_in_either_version() {
+    // A HEADERS frame that ends stream 1, with the method as a literal, the scheme http and the path /.
+    let http2 = |method: &[u8; 4]| [PREFACE, b"\0\0\x08\x01\x05\0\0\0\x01\x02\x04", method, b"\x86\x84"].concat();
+    for (request, has_body) in [
+        (http2(b"POST"), true),
+        (http2(b"HEAD"), false),
+        (b"HEAD / HTTP/1.1\r\n\r\n".to_vec(), false),
+    ] {
+        let mut client = connect();
+        client.write_all(&request).await.unwrap();
+        let (response, _) = rest(client).await;
+        assert_eq!(response.contains("<0>"), has_body, "{response:?}");
+    }
+}
