@@ -75,10 +75,11 @@ impl Source {
 impl Cluster for Source {
     fn kinds(&self) -> Vec<Arc<Kind>> {
         let (catalogue, mut seen) = (self.api().map(|api| api.registry.catalogue()), HashSet::new());
+        // The preferred version comes first. The storage version may not be served at all.
         let stored = catalogue
             .iter()
             .flat_map(|all| all.kinds())
-            .filter(|kind| kind.is_stored() && (kind.is_stored_version() || kind.custom().is_some()));
+            .filter(|kind| kind.is_stored() && kind.group == kind.storage_version.0);
         stored
             .filter(|kind| seen.insert(&kind.storage_prefix))
             .cloned()

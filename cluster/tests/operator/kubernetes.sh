@@ -67,6 +67,10 @@ cmp <(openssl pkey -in own.pem -pubout) <(openssl x509 -in own.pem -pubkey -noou
 kubectl exec tls -- cat /tls/api.pem | cmp - "$data/pki/ca.crt"
 jq -Rs '{apiVersion: "certificates.k8s.io/v1", kind: "ClusterTrustBundle", metadata: {name: "later"}, spec: {trustBundle: .}}' signer.crt |
   kubectl create -f -
+kubectl label clustertrustbundle later mistake=true
+eventually prints mistake keelson history clustertrustbundle/later
+keelson undo clustertrustbundle/later --yes
+kubectl get clustertrustbundle later --show-labels | fails grep mistake
 eventually prints "$(cat signer.crt)" kubectl exec tls -- cat /tls/later.pem
 END
 on two <<<'keelson restart; keelson logs | fails grep "PRIVATE KEY"'

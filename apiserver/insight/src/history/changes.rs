@@ -369,10 +369,23 @@ impl<'a> Reader<'a> {
         }
         self.view.account.make_room(size).await?;
         let entry = &found.entry;
+        let is_of_entry = |kind: &keelson_kinds::Kind| kind.is(&entry.group, &entry.resource);
+        let mut kind = keelson_kinds::built_in()
+            .iter()
+            .find(|kind| is_of_entry(kind) && kind.is_stored_version())
+            .cloned();
+        // An undo writes the object back, and a beta version is usually only stored, not served.
+        if kind.as_ref().is_some_and(|kind| kind.version.contains("beta")) {
+            kind = self
+                .view
+                .kinds()
+                .into_iter()
+                .find(|served| is_of_entry(served))
+                .or(kind);
+        }
         let trees = stored.map(|bytes| {
             work::step(bytes.len());
-            let mut kinds = keelson_kinds::built_in().iter();
-            let tree = match kinds.find(|kind| kind.is(&entry.group, &entry.resource) && kind.is_stored_version()) {
+            let tree = match &kind {
                 Some(kind) if bytes.starts_with(&codec::MAGIC) => stored::decode(kind, &bytes, 0).ok(),
                 _ => codec::parse_tree(&bytes).ok(),
             };
