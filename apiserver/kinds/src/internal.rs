@@ -2,6 +2,7 @@
 //! name fields as Go does, and have some of them in another place than the API.
 use keelson_machinery::quantity;
 use keelson_machinery::schema::{self, Field, Kind, Shape, Type, TypeId};
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 
 /// Names in Go that are more than the API's with a capital letter.
@@ -171,7 +172,11 @@ fn message(id: TypeId, value: &Value) -> Fields {
         return fields.map(|f| (f.json.to_owned(), part(f, &value[f.json]))).collect();
     }
     let mut fields = Fields::new();
-    for f in of.fields {
+    // Messages have the form of the oldest version. A later field appears only if it is set.
+    let is_shown = |field: &&Field| {
+        field.exists_in(KubernetesVersion::OLDEST) || field.is_inlined() || !value[field.json].is_null()
+    };
+    for f in of.fields.iter().filter(is_shown) {
         match f.message() {
             Some(id) if f.is_inlined() => fields.extend(message(id, value)),
             Some(id) if f.json == "metadata" => fields.extend(message(id, &value[f.json])),

@@ -4,6 +4,7 @@ use super::{ITEMS_MAX, configuration, json_object, label, list, pool_name, set};
 use crate::field::{Errors, Field};
 use crate::{conditions, ip, names, pod};
 use keelson_machinery::tree::{items, text};
+use keelson_upstream::Gate;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 
@@ -77,7 +78,9 @@ fn new_allocation(allocation: &Field, requests: &Value, errors: &mut Errors) {
     list(&devices.at("results"), ITEMS_MAX, errors, &|result, errors| {
         request_name(&result.at("request"), requests, errors);
         device_name(result, errors);
-        super::taints::tolerations(&result.at("tolerations"), errors);
+        if result.has_gate(Gate::DRADeviceTaints) {
+            super::taints::tolerations(&result.at("tolerations"), errors);
+        }
     });
     // The class and the claim each bring their configurations.
     list(&devices.at("config"), 2 * ITEMS_MAX, errors, &|config, errors| {
