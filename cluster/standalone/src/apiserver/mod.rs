@@ -270,7 +270,8 @@ impl ApiserverArgs {
 }
 
 pub async fn run(args: ApiserverArgs) -> Result<()> {
-    let (store, prefix) = (args.store(), args.etcd_prefix.clone());
+    let store = args.store();
+    let prefix = args.etcd_prefix.clone();
     let mut warnings = Vec::new();
     let (options, own) = args.options(&mut warnings)?;
     for warning in warnings {

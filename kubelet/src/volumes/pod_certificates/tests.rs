@@ -22,8 +22,8 @@ impl Signer {
 #[async_trait::async_trait]
 impl Transport for Signer {
     async fn send(&self, request: http::Request<Body>) -> Result<http::Response<Body>, BoxError> {
-        // Each watch ends at once, so without a pause the client would never yield.
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        // Each watch ends at once, so the client would otherwise never let another task run.
+        tokio::task::yield_now().await;
         let query = request.uri().query().unwrap_or_default();
         let body = if request.method() == http::Method::POST {
             self.requests.fetch_add(1, Ordering::SeqCst);
