@@ -72,7 +72,7 @@ pub fn run(
 }
 
 async fn elect(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
-    let config = Config::load(options.config.as_deref(), &options.scheduler_name)?;
+    let config = Config::load(options.config.as_deref(), &options.scheduler_name, &options.features)?;
     if !config.idle.is_empty() {
         tracing::warn!(
             settings = config.idle.join(", "),

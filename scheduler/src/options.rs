@@ -59,7 +59,7 @@ impl Options {
             connection,
             mut document,
             ..
-        } = Config::load(self.config.as_deref(), &self.scheduler_name)?;
+        } = Config::load(self.config.as_deref(), &self.scheduler_name, &self.features)?;
         let seconds = |time: Duration| format!("{}s", time.as_secs_f64());
         document["leaderElection"] = match election.apply(self.leader_election.clone())? {
             None => json!({"leaderElect": false}),

@@ -6,6 +6,8 @@
 //! Resources and QoS are read through [`PodView`], from a typed pod or from the JSON tree that the API server holds.
 //! The pod must have the API's defaults: a missing request is not replaced by its limit here.
 pub mod affinity;
+pub mod declared_features;
+pub mod device_resources;
 pub mod device_taints;
 pub mod ports;
 mod qos;

@@ -1,5 +1,5 @@
 //! The requests and limits of a whole pod.
-use crate::view::{ContainerView, List, PodView, Requirements, Role};
+use crate::view::{ContainerView, Granted, List, PodView, Requirements, Role};
 use keelson_machinery::quantity::{Format, Quantity};
 use std::collections::BTreeMap;
 
@@ -71,11 +71,14 @@ fn total<'a>(pod: &'a impl PodView, side: Side, options: Options<'a>) -> Resourc
     add(&mut sum, &sidecars);
     raise(&mut sum, init_peak);
     if let Some(stated) = pod.pod_level() {
-        sum.extend(
-            side.pick(stated)
-                .amounts()
-                .filter(|(name, _)| is_pod_level_resource(name)),
-        );
+        let mut own: ResourceList = side.pick(stated).amounts().collect();
+        if options.use_status
+            && !own.is_empty()
+            && let Some(granted) = pod.granted_to_pod()
+        {
+            include_granted(&mut own, pod, &granted, side);
+        }
+        sum.extend(own.into_iter().filter(|(name, _)| is_pod_level_resource(name)));
     }
     if !options.exclude_overhead {
         // Overhead must not put a limit on a pod that has none.
@@ -94,21 +97,25 @@ fn container_amounts<'a>(
 ) -> ResourceList<'a> {
     let mut own: ResourceList = side.pick(container.resources).amounts().collect();
     if options.use_status
-        && container.role != Role::Init
         && let Some(granted) = pod.granted(container.name)
     {
-        if pod.is_resize_infeasible() {
-            own.clear();
-        }
-        raise(&mut own, side.pick(granted.in_force).amounts());
-        if side == Side::Requests {
-            raise(&mut own, granted.allocated.amounts());
-        }
+        include_granted(&mut own, pod, &granted, side);
     }
     for (name, quantity) in options.container_defaults {
         own.entry(name).or_insert((*quantity, Format::DecimalSi));
     }
     own
+}
+
+/// Raises the amounts of a spec to those that are still held during a resize.
+fn include_granted<'a>(amounts: &mut ResourceList<'a>, pod: &impl PodView, granted: &Granted<'a>, side: Side) {
+    if pod.is_resize_infeasible() {
+        amounts.clear();
+    }
+    raise(amounts, side.pick(granted.in_force).amounts());
+    if side == Side::Requests {
+        raise(amounts, granted.allocated.amounts());
+    }
 }
 
 /// A sum is written in the format of its first term that is not zero.

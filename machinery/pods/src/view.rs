@@ -92,6 +92,8 @@ pub trait PodView {
     fn overhead(&self) -> List<'_>;
     /// The resources in a container's status, if it reports any.
     fn granted(&self, container: &str) -> Option<Granted<'_>>;
+    /// Returns the resources in the status of the whole pod, if it reports any.
+    fn granted_to_pod(&self) -> Option<Granted<'_>>;
     /// Whether the kubelet has refused the current resize for good.
     fn is_resize_infeasible(&self) -> bool;
     /// `status.qosClass`.
@@ -124,6 +126,14 @@ impl PodView for Pod {
         found.resources.is_some().then(|| Granted {
             in_force: Requirements::typed(found.resources.as_ref()),
             allocated: List::Typed(found.allocated_resources.as_ref()),
+        })
+    }
+
+    fn granted_to_pod(&self) -> Option<Granted<'_>> {
+        let status = self.status.as_ref()?;
+        Some(Granted {
+            in_force: Requirements::typed(Some(status.resources.as_ref()?)),
+            allocated: List::Typed(status.allocated_resources.as_ref()),
         })
     }
 
@@ -166,6 +176,14 @@ impl PodView for SlimPod {
         found.resources.is_some().then(|| Granted {
             in_force: Requirements::typed(found.resources.as_deref()),
             allocated: List::Typed(found.allocated_resources.as_deref()),
+        })
+    }
+
+    fn granted_to_pod(&self) -> Option<Granted<'_>> {
+        let status = self.status.as_ref()?;
+        Some(Granted {
+            in_force: Requirements::typed(Some(status.resources.as_deref()?)),
+            allocated: List::Typed(status.allocated_resources.as_deref()),
         })
     }
 
@@ -213,6 +231,14 @@ impl PodView for Value {
         found["resources"].is_object().then(|| Granted {
             in_force: Requirements::json(&found["resources"]),
             allocated: List::Json(&found["allocatedResources"]),
+        })
+    }
+
+    fn granted_to_pod(&self) -> Option<Granted<'_>> {
+        let status = &self["status"];
+        status["resources"].is_object().then(|| Granted {
+            in_force: Requirements::json(&status["resources"]),
+            allocated: List::Json(&status["allocatedResources"]),
         })
     }
 

@@ -8,6 +8,7 @@ mod strict;
 #[cfg(test)]
 mod tests;
 
+use keelson_upstream::Features;
 use crate::framework::Extender;
 use crate::{Error, extender};
 pub use choice::PluginChoice;
@@ -121,6 +122,7 @@ fn percentage(value: i64, path: &str, errors: &mut Vec<FieldError>) -> usize {
 fn profile(
     path: &str,
     p: FileProfile,
+    features: &Features,
     errors: &mut Vec<FieldError>,
     idle: &mut Vec<String>,
 ) -> Result<PluginChoice, Error> {
@@ -128,6 +130,7 @@ fn profile(
     let mut seen = Vec::new();
     for (i, c) in p.plugin_config.into_iter().enumerate() {
         let at = format!("{path}.pluginConfig[{i}]");
+        args::check_gates(&c.name, &c.args, &format!("{at}.args"), features, errors);
         let used = choice
             .args
             .set(&c.name, &c.args, &format!("{at}.args"), errors)
@@ -144,25 +147,25 @@ fn profile(
 }
 
 impl Config {
-    pub fn default_for(scheduler_name: &str) -> Result<Self, Error> {
-        Self::from_value(json!({"apiVersion": API_VERSION, "kind": KIND}), scheduler_name)
+    pub fn default_for(scheduler_name: &str, features: &Features) -> Result<Self, Error> {
+        Self::from_value(json!({"apiVersion": API_VERSION, "kind": KIND}), scheduler_name, features)
     }
 
     /// Reads the file, or gives the defaults without one.
-    pub fn load(path: Option<&Path>, scheduler_name: &str) -> Result<Self, Error> {
+    pub fn load(path: Option<&Path>, scheduler_name: &str, features: &Features) -> Result<Self, Error> {
         let Some(path) = path else {
-            return Self::default_for(scheduler_name);
+            return Self::default_for(scheduler_name, features);
         };
         let text = keelson_stdx::read_text(path, CONFIG_BYTES_MAX).map_err(Error::Config)?;
-        Self::parse(&text, scheduler_name)
+        Self::parse(&text, scheduler_name, features)
     }
 
-    pub fn parse(text: &str, scheduler_name: &str) -> Result<Self, Error> {
+    pub fn parse(text: &str, scheduler_name: &str, features: &Features) -> Result<Self, Error> {
         let value = keelson_yaml::parse(text.as_bytes());
-        Self::from_value(value.map_err(|e| Error::Config(e.to_string()))?, scheduler_name)
+        Self::from_value(value.map_err(|e| Error::Config(e.to_string()))?, scheduler_name, features)
     }
 
-    fn from_value(mut value: Value, scheduler_name: &str) -> Result<Self, Error> {
+    fn from_value(mut value: Value, scheduler_name: &str, features: &Features) -> Result<Self, Error> {
         let of = |name: &str| value[name].as_str().unwrap_or_default();
         let (kind, version) = (of("kind"), of("apiVersion"));
         if kind != KIND || version != API_VERSION {
@@ -207,7 +210,7 @@ impl Config {
                 errors.push(FieldError::required(format!("{path}.schedulerName"), ""));
             }
             let own = p.percentage_of_nodes_to_score;
-            let mut choice = profile(&path, p, &mut errors, &mut idle)?;
+            let mut choice = profile(&path, p, features, &mut errors, &mut idle)?;
             choice.args.fit.ignored.extend_from_slice(&ignored);
             choice.percentage_of_nodes = own.map_or(of_all, |n| percentage(n, &path, &mut errors));
             if let Some(shown) = value["profiles"][i].as_object_mut() {

@@ -4,7 +4,7 @@ use expect_test::{Expect, expect};
 const HEAD: &str = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n";
 
 fn parse(text: &str) -> Result<Config, Error> {
-    Config::parse(&format!("{HEAD}{text}"), "default-scheduler")
+    Config::parse(&format!("{HEAD}{text}"), "default-scheduler", &Features::default())
 }
 fn refused(text: &str, want: Expect) {
     want.assert_eq(&parse(text).err().unwrap().to_string());
@@ -24,14 +24,14 @@ fn profiles_change_the_defaults() {
         plugins["score"]["enabled"][0],
         json!({"name": "NodeAffinity", "weight": 7})
     );
-    let again = Config::parse(&c.document.to_string(), "x").unwrap();
+    let again = Config::parse(&c.document.to_string(), "x", &Features::default()).unwrap();
     assert_eq!(again.document, c.document);
     assert_eq!((c.backoff_initial_s, c.backoff_max_s), (1, 20));
 }
 
 #[test]
 fn what_is_wrong_is_said() {
-    assert!(Config::parse("kind: Pod", "x").is_err());
+    assert!(Config::parse("kind: Pod", "x", &Features::default()).is_err());
     refused(
         "podMaxBackoffSecond: 3\nprofiles: [{plugins: {filters: {}}, pluginConfig: [{name: NodeResourcesFit, args: {scoringStrategy: {typ: x}}}, {name: NodeAffinity, args: {addedAffinity: {required: {}}}}, {name: Mine, args: {any: thing}}]}]",
         expect![[
@@ -162,5 +162,5 @@ fn plugins_and_their_arguments_are_checked() {
         let error = parse(&format!("profiles: [{{{profile}}}]")).err().unwrap().to_string();
         assert!(error.contains(complaint), "{profile}: {error}");
     }
-    assert!(Config::parse(&format!("\u{feff}{}", HEAD.replace('\n', "\r\n")), "x").is_ok());
+    assert!(Config::parse(&format!("\u{feff}{}", HEAD.replace('\n', "\r\n")), "x", &Features::default()).is_ok());
 }

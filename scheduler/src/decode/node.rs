@@ -23,7 +23,9 @@ struct Spec {
 }
 
 #[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Status {
+    declared_features: Option<Vec<String>>,
     allocatable: Option<BTreeMap<String, Quantity>>,
     capacity: Option<BTreeMap<String, Quantity>>,
     images: Option<Vec<ContainerImage>>,
@@ -63,6 +65,7 @@ impl NodeDecoder {
             taints: spec.taints.unwrap_or_default(),
             unschedulable: spec.unschedulable == Some(true),
             allocatable: Resources::from_list(&allocatable),
+            declared_features: status.declared_features.iter().flatten().map(|name| self.strings.text(name)).collect(),
             images: images.into_iter().collect(),
             json: self.keeps_json.then(|| json.into()),
         };

@@ -83,7 +83,6 @@ pub struct Spec<'a> {
     pub topology_spread_constraints: Raw<'a>,
     #[serde(skip_serializing)]
     pub node_name: Option<String>,
-    #[serde(skip_serializing)]
     pub volumes: Option<Vec<&'a RawValue>>,
     #[serde(skip_serializing)]
     pub resource_claims: Option<Vec<Claim>>,
@@ -104,9 +103,11 @@ pub struct Container<'a> {
     #[serde(borrow)]
     pub name: Raw<'a>,
     pub image: Raw<'a>,
-    resources: Raw<'a>,
+    pub resources: Raw<'a>,
     ports: Raw<'a>,
     restart_policy: Raw<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restart_policy_rules: Raw<'a>,
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -114,6 +115,10 @@ pub struct Container<'a> {
 pub struct Status<'a> {
     #[serde(borrow)]
     pub conditions: Option<Vec<Condition<'a>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resources: Raw<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    allocated_resources: Raw<'a>,
     container_statuses: Option<Vec<ContainerStatus<'a>>>,
     init_container_statuses: Option<Vec<ContainerStatus<'a>>>,
     #[serde(borrow, skip_serializing)]
@@ -187,10 +192,12 @@ pub struct ClaimSource {
 
 /// The fields of [`Pod`], as a projection.
 pub const POD_FIELDS: &str = "metadata(uid,generation,labels,deletionTimestamp,ownerReferences),\
-    spec(containers(name,image,resources,ports,restartPolicy),initContainers(name,image,resources,ports,restartPolicy),\
+    spec(containers(name,image,resources,ports,restartPolicy,restartPolicyRules),\
+    initContainers(name,image,resources,ports,restartPolicy,restartPolicyRules),\
     resources,overhead,priority,preemptionPolicy,schedulerName,schedulingGates,affinity,nodeSelector,tolerations,\
     topologySpreadConstraints,nodeName,resourceClaims,volumes(*,-projected)),\
-    status(phase,startTime,nominatedNodeName,resourceClaimStatuses,conditions(type,status,reason,message,observedGeneration),\
+    status(resources,allocatedResources,\
+    phase,startTime,nominatedNodeName,resourceClaimStatuses,conditions(type,status,reason,message,observedGeneration),\
     containerStatuses(name,resources,allocatedResources),initContainerStatuses(name,resources,allocatedResources))";
 
 #[cfg(test)]

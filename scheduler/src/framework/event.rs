@@ -7,7 +7,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub enum ClusterEvent {
     NodeAdded(Arc<Node>),
-    /// Labels, taints, allocatable resources or `spec.unschedulable` changed.
+    /// Labels, taints, allocatable resources, declared features or `spec.unschedulable` changed.
     NodeUpdated {
         old: Arc<Node>,
         new: Arc<Node>,

@@ -27,6 +27,8 @@ pub trait Kind: DeserializeOwned + PartialEq + Send + Sync + 'static {
 #[derive(Default)]
 pub struct Handle {
     pub features: Features,
+    /// The writer of events. An offline evaluation has none.
+    pub(crate) events: Option<crate::report::Events>,
     client: Option<Client>,
     feeds: Mutex<Vec<Arc<Feed>>>,
     shared: Mutex<Vec<Object>>,

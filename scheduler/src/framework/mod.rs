@@ -30,7 +30,7 @@ pub use plugin::{
 };
 pub use pod::{Claims, Owner, Pending, PodClaim, PodClass, PodId, PodInfo, PodLabels, PodVolume, Unscheduled};
 pub use profile::{Filters, Profile};
-pub use resources::Resources;
+pub use resources::{ExtendedRequest, Resources};
 pub use state::CycleState;
 pub use status::{Code, Diagnosis, Rejection, Verdict, histogram_message};
 pub use terms::{AffinityTerm, TermKind};

@@ -18,6 +18,7 @@ pub struct Node {
     pub taints: Vec<Taint>,
     pub unschedulable: bool,
     pub allocatable: Resources,
+    pub declared_features: Box<[Arc<str>]>,
     /// Image names with their sizes in bytes, ordered by name.
     pub images: Box<[(Arc<str>, i64)]>,
     /// The whole object. It is kept only if there are extenders.

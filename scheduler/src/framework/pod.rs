@@ -1,5 +1,5 @@
 //! Pods as plugins see them. What the replicas of a workload have in common is stored once.
-use super::resources::pod_requests;
+use super::resources::{ExtendedRequest, extended_requests, pod_requests};
 use super::{AffinityTerm, Labels, NodeAffinity, Resources, digest_of};
 use k8s_openapi::api::core::v1::{Pod, Taint, Toleration, TopologySpreadConstraint, Volume};
 use keelson_pods::ports::{HostPorts, host_ports};
@@ -162,8 +162,14 @@ pub struct PodClass {
     pub node_affinity: NodeAffinity,
     pub spread: Vec<TopologySpreadConstraint>,
     pub owner: Option<Owner>,
-    /// The image of each container and init container, with a tag.
+    /// The image of each container and init container, and then of each image volume, with a tag.
     pub images: Vec<String>,
+    /// How many of the images are those of containers.
+    pub container_image_count: usize,
+    /// What each container requests of extended resources.
+    pub extended_requests: Vec<ExtendedRequest>,
+    /// The features that a node must declare.
+    pub needed_features: Vec<&'static str>,
 }
 
 impl PodClass {
@@ -173,6 +179,8 @@ impl PodClass {
         let scored_containers = pod_level.map(|_| Box::new(pod_requests(&pod, true)));
         let host_ports = host_ports(&pod);
         let spec = pod.spec.unwrap_or_default();
+        let extended_requests = extended_requests(&spec);
+        let needed_features = keelson_pods::declared_features::needed_to_run(&spec);
         let affinity = spec.affinity.unwrap_or_default();
         let containers = spec.init_containers.into_iter().flatten().chain(spec.containers);
         let tagged = |image: String| {
@@ -182,6 +190,9 @@ impl PodClass {
                 image
             }
         };
+        let mut images: Vec<_> = containers.filter_map(|container| container.image).map(tagged).collect();
+        let container_image_count = images.len();
+        images.extend(spec.volumes.into_iter().flatten().filter_map(|volume| volume.image?.reference).map(tagged));
         let owner = pod.metadata.owner_references.into_iter().flatten().next();
         let node_labels = spec.node_selector.into_iter().flatten().collect();
         let scheduler_name = spec.scheduler_name.filter(|name| !name.is_empty());
@@ -213,7 +224,7 @@ impl PodClass {
                 kind: o.kind,
                 name: o.name,
             }),
-            images: containers.filter_map(|c| c.image).map(tagged).collect(),
+            images, container_image_count, extended_requests, needed_features,
         }
     }
 

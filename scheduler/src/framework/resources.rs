@@ -1,5 +1,5 @@
 //! What pods ask for and what nodes have, as integers.
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
 use keelson_machinery::quantity::Quantity;
 use std::collections::BTreeMap;
@@ -95,6 +95,42 @@ impl Resources {
             && self.ephemeral_storage_bytes == 0
             && self.scalars.values().all(|v| *v == 0)
     }
+}
+
+/// One container's request for one extended resource.
+#[derive(Debug)]
+pub struct ExtendedRequest {
+    pub resource: String,
+    pub count: i64,
+    pub container_name: String,
+    /// The container's position. Init containers come first.
+    pub container_index: usize,
+    /// The resource's position among the container's requests, ordered by name.
+    pub resource_index: usize,
+    /// Whether the container ends before the next one starts.
+    pub is_short_lived: bool,
+}
+
+/// Returns the requests for extended resources, in the order in which the containers start.
+pub fn extended_requests(spec: &PodSpec) -> Vec<ExtendedRequest> {
+    let init_containers = spec.init_containers.as_deref().unwrap_or_default();
+    let mut found = Vec::new();
+    for (container_index, container) in init_containers.iter().chain(&spec.containers).enumerate() {
+        let requests = container.resources.iter().flat_map(|resources| resources.requests.iter().flatten());
+        for (resource_index, (resource, quantity)) in requests.enumerate() {
+            if resource.contains('/') && let count @ 1.. = parse(quantity).value() {
+                found.push(ExtendedRequest {
+                    resource: resource.clone(),
+                    count,
+                    container_name: container.name.clone(),
+                    container_index,
+                    resource_index,
+                    is_short_lived: container_index < init_containers.len() && !keelson_pods::is_sidecar(container),
+                });
+            }
+        }
+    }
+    found
 }
 
 /// What a pod asks of a node, or still holds there during a resize. `with_defaults` fills in absent requests as

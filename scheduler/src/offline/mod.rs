@@ -46,11 +46,16 @@ impl Sink for Copier<'_> {
 impl Simulator {
     /// An empty cluster. `config` is the text of a KubeSchedulerConfiguration.
     pub fn new(config: Option<&str>) -> Result<Self, Error> {
+        Self::with_features(config, Features::default())
+    }
+
+    /// Returns an empty cluster of a Kubernetes version.
+    pub fn with_features(config: Option<&str>, features: Features) -> Result<Self, Error> {
         let config = match config {
-            Some(text) => Config::parse(text, DEFAULT_SCHEDULER),
-            None => Config::default_for(DEFAULT_SCHEDULER),
+            Some(text) => Config::parse(text, DEFAULT_SCHEDULER, &features),
+            None => Config::default_for(DEFAULT_SCHEDULER, &features),
         };
-        config.map(|config| Self::with(config, Features::default()))
+        config.map(|config| Self::with(config, features))
     }
 
     fn with(mut config: Config, features: Features) -> Self {
@@ -68,12 +73,12 @@ impl Simulator {
 
     /// A copy of a live cluster. The client needs to list what the scheduler lists.
     pub async fn of_cluster(client: &Client, config: Option<&Path>) -> Result<Self, Error> {
-        let config = Config::load(config, DEFAULT_SCHEDULER)?;
         let version = keelson_client::untyped::send(client, Default::default(), "/version", None).await?;
         let minor = version["minor"]
             .as_str()
             .and_then(|minor| minor.trim_end_matches('+').parse().ok());
         let features = Features::new(minor.map_or(KubernetesVersion::DEFAULT, KubernetesVersion::nearest));
+        let config = Config::load(config, DEFAULT_SCHEDULER, &features)?;
         let mut simulator = Self::with(config, features);
         let mut kinds = vec![("Node", watch::NODES), ("Pod", watch::PODS)];
         kinds.extend(simulator.feeds.iter().map(|feed| (feed.kind, feed.path)));

@@ -1,11 +1,14 @@
 //! Compares decisions with kube-scheduler's on generated clusters: the reasons and scores of each node, the victims of
 //! preemption, and the message of a pod that fits nowhere.
 //!
-//! `answers.txt` holds a checksum of upstream's answer for each seed. `scheduler/compare` asks upstream's code itself.
+//! `answers.txt` and `answers-newest.txt` hold a checksum of upstream's answer for each seed, for the oldest and the
+//! newest version. `scheduler/compare` asks upstream's code itself.
 mod claims;
 mod clusters;
 mod dice;
+mod newest;
 
+use keelson_upstream::{Features, KubernetesVersion};
 use crate::framework::Code;
 use crate::offline::Simulator;
 use serde_json::Value;
@@ -18,8 +21,8 @@ const KINDS: &str = "Namespace Node Pod Service ReplicaSet PodDisruptionBudget P
     StorageClass CSINode CSIDriver CSIStorageCapacity VolumeAttachment DeviceClass ResourceSlice ResourceClaim";
 
 /// Our answer, in the words of bench/peers/kubernetes/scheduler-oracle.
-fn facts(mut case: Value) -> Vec<String> {
-    let mut simulator = Simulator::new(Some(&case["config"].to_string())).unwrap();
+fn facts(mut case: Value, version: KubernetesVersion) -> Vec<String> {
+    let mut simulator = Simulator::with_features(Some(&case["config"].to_string()), Features::new(version)).unwrap();
     let plural = |kind: &str| {
         (kind.to_lowercase() + "s")
             .replace("sss", "sses")
@@ -67,18 +70,37 @@ fn facts(mut case: Value) -> Vec<String> {
     facts
 }
 
+fn generate(seed: u64, version: KubernetesVersion) -> Value {
+    let mut case = clusters::generate(seed);
+    if version == KubernetesVersion::NEWEST {
+        newest::extend(seed, &mut case);
+    }
+    case
+}
+
+fn answers_path(version: KubernetesVersion) -> String {
+    let suffix = if version == KubernetesVersion::NEWEST { "-newest" } else { "" };
+    format!("{}/src/oracle/answers{suffix}.txt", env!("CARGO_MANIFEST_DIR"))
+}
+
 fn checksum(facts: &[String]) -> String {
     format!("{:08x}", crc32fast::hash(facts.join("\n").as_bytes()))
 }
 
 #[test]
 fn decisions_equal_the_stored_answers_of_kube_scheduler() {
+    compare(KubernetesVersion::OLDEST, "ORACLE");
+    compare(KubernetesVersion::NEWEST, "ORACLE_NEWEST");
+}
+
+fn compare(version: KubernetesVersion, oracle_variable: &str) {
     if std::env::var_os("ORACLE_CASES").is_some() {
-        return compare_with_oracle();
+        return compare_with_oracle(version, oracle_variable);
     }
-    let stored: Vec<_> = include_str!("answers.txt").split_whitespace().collect();
+    let stored = std::fs::read_to_string(answers_path(version)).unwrap();
+    let stored: Vec<_> = stored.split_whitespace().collect();
     assert_eq!(stored.len(), STORED_CASES);
-    let differs = |seed: &usize| checksum(&facts(clusters::generate(*seed as u64))) != stored[*seed];
+    let differs = |seed: &usize| checksum(&facts(generate(*seed as u64, version), version)) != stored[*seed];
     let is_full_run = std::env::var_os("KEELSON_TEST_ALL").is_some();
     let case_count = if is_full_run { STORED_CASES } else { STORED_CASES / 4 };
     let check = |first| (first..case_count).step_by(2).filter(differs).collect::<Vec<_>>();
@@ -93,10 +115,10 @@ fn decisions_equal_the_stored_answers_of_kube_scheduler() {
 }
 
 /// Asks the Go program, which `scheduler/compare` builds, in place of the stored answers.
-fn compare_with_oracle() {
+fn compare_with_oracle(version: KubernetesVersion, oracle_variable: &str) {
     let setting = |name| std::env::var(name).expect(name);
     let [first, count] = ["ORACLE_FIRST", "ORACLE_CASES"].map(|name| setting(name).parse::<u64>().unwrap());
-    let mut oracle = Command::new(setting("ORACLE"))
+    let mut oracle = Command::new(setting(oracle_variable))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -104,10 +126,10 @@ fn compare_with_oracle() {
     let mut answers = BufReader::new(oracle.stdout.take().unwrap()).lines();
     let (mut checksums, mut differences) = (Vec::new(), Vec::new());
     for seed in first..first + count {
-        let case = clusters::generate(seed);
+        let case = generate(seed, version);
         let line = format!("{case}\n");
         oracle.stdin.as_ref().unwrap().write_all(line.as_bytes()).unwrap();
-        let ours = facts(case);
+        let ours = facts(case, version);
         let theirs: Vec<String> = serde_json::from_str(&answers.next().unwrap().unwrap()).unwrap();
         checksums.push(checksum(&theirs));
         if ours != theirs {
@@ -125,12 +147,12 @@ fn compare_with_oracle() {
         && let Some(stored) = checksums.get(..STORED_CASES)
     {
         let lines: String = stored.chunks(10).map(|line| line.join(" ") + "\n").collect();
-        std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/src/oracle/answers.txt"), lines).unwrap();
+        std::fs::write(answers_path(version), lines).unwrap();
     }
     let shown = differences[..differences.len().min(DIFFERENCES_SHOWN_MAX)].concat();
     assert!(
         differences.is_empty(),
-        "{} of {count} cases differ:\n{shown}",
+        "{} of {count} cases differ at {version}:\n{shown}",
         differences.len()
     );
 }

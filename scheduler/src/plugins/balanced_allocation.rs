@@ -1,4 +1,6 @@
 //! Prefers nodes whose resources would be used to the same degree.
+use keelson_upstream::KubernetesVersion;
+use super::devices::DeviceResources;
 use crate::config::args::Args;
 use crate::framework::{Cluster, CycleState, Feasible, Handle, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo};
 use smallvec::SmallVec;
@@ -9,11 +11,14 @@ pub const NAME: &str = "NodeResourcesBalancedAllocation";
 struct BalancedAllocation {
     /// Names of the resources; by default CPU and memory.
     resources: Vec<String>,
+    /// Whether the score is how much the pod improves the balance, and not the balance with the pod.
+    scores_change: bool,
 }
 
-pub fn build(args: &Args, _: &Handle) -> Arc<dyn Plugin> {
+pub fn build(args: &Args, handle: &Handle) -> Arc<dyn Plugin> {
     Arc::new(BalancedAllocation {
         resources: args.balanced.clone(),
+        scores_change: handle.features.version() >= KubernetesVersion::V1_36,
     })
 }
 
@@ -31,18 +36,33 @@ impl Plugin for BalancedAllocation {
         self.resources.iter().any(|r| pod.class.requests.get(r) != 0)
     }
 
-    fn score(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
-        let fractions: SmallVec<[f64; 4]> = self
-            .resources
-            .iter()
-            .filter_map(|r| {
-                let (want, capacity) = (pod.class.requests.get(r), node.node.allocatable.get(r));
-                let matters = capacity != 0 && (want != 0 || !super::is_scalar(r));
-                matters.then(|| (node.requested.get(r).saturating_add(want) as f64 / capacity as f64).min(1.0))
-            })
-            .collect();
+    fn score(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
+        let mut before = SmallVec::<[f64; 4]>::new();
+        let mut after = SmallVec::<[f64; 4]>::new();
+        for resource in &self.resources {
+            let requested = pod.class.requests.get(resource);
+            let (capacity, used) = match super::is_scalar(resource) {
+                true if requested == 0 => continue,
+                true => DeviceResources::capacity_and_usage(state, resource, node),
+                false => (node.node.allocatable.get(resource), node.requested.get(resource)),
+            };
+            if capacity != 0 {
+                before.push((used as f64 / capacity as f64).min(1.0));
+                after.push((used.saturating_add(requested) as f64 / capacity as f64).min(1.0));
+            }
+        }
+        if !self.scores_change {
+            return balance(&after);
+        }
+        let half = NODE_SCORE_MAX / 2;
+        half + (half + balance(&after) - balance(&before)) / 2
+    }
+}
+
+/// Returns a score that is the higher, the closer the used fractions of the resources are to each other.
+fn balance(fractions: &[f64]) -> i64 {
         // The standard deviation of two values is half their distance, written so that no rounding of squares gets in.
-        let deviation = match fractions.as_slice() {
+        let deviation = match fractions {
             [] | [_] => 0.0,
             [a, b] => (a - b).abs() / 2.0,
             all => {
@@ -52,5 +72,4 @@ impl Plugin for BalancedAllocation {
             }
         };
         ((1.0 - deviation) * NODE_SCORE_MAX as f64) as i64
-    }
 }

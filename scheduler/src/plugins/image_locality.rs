@@ -1,5 +1,8 @@
 //! Prefers nodes that already have the pod's images.
-use crate::framework::{Cluster, CycleState, Digest, Feasible, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo};
+use std::sync::Arc;
+use keelson_upstream::KubernetesVersion;
+use crate::config::args::Args;
+use crate::framework::{Cluster, CycleState, Digest, Feasible, Handle, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo};
 use std::hash::Hash;
 
 pub const NAME: &str = "ImageLocality";
@@ -7,7 +10,13 @@ pub const NAME: &str = "ImageLocality";
 const BYTES_MIN: i64 = 23 << 20;
 const CONTAINER_BYTES_MAX: i64 = 1000 << 20;
 
-pub struct ImageLocality;
+struct ImageLocality {
+    counts_image_volumes: bool,
+}
+
+pub fn build(_: &Args, handle: &Handle) -> Arc<dyn Plugin> {
+    Arc::new(ImageLocality { counts_image_volumes: handle.features.version() >= KubernetesVersion::V1_36 })
+}
 
 /// The size of each of the pod's images, scaled by the share of nodes that have it. Without the scaling, all replicas
 /// would follow the first to its node.
@@ -37,15 +46,13 @@ impl Plugin for ImageLocality {
     }
 
     fn score(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
-        let sizes = pod
-            .class
-            .images
-            .iter()
+        let image_count = if self.counts_image_volumes { pod.class.images.len() } else { pod.class.container_image_count };
+        let sizes = pod.class.images.iter().take(image_count)
             .zip(state.read::<Sizes>().into_iter().flat_map(|s| &s.0));
         let bytes = sizes
             .filter(|(image, size)| **size != 0 && has(node, image))
             .fold(0, |sum, (_, size)| size.saturating_add(sum));
-        let max = CONTAINER_BYTES_MAX * pod.class.images.len().max(1) as i64;
+        let max = CONTAINER_BYTES_MAX * image_count.max(1) as i64;
         NODE_SCORE_MAX * (bytes.clamp(BYTES_MIN, max) - BYTES_MIN) / (max - BYTES_MIN)
     }
 

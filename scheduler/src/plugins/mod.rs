@@ -1,5 +1,6 @@
 //! The plugins, under upstream's names, and the profiles made of them.
 mod balanced_allocation;
+mod declared_features;
 mod default_binder;
 mod devices;
 mod image_locality;
@@ -87,7 +88,7 @@ pub const REGISTRY: &[Row] = &[
         binding::NAME,
         0,
         &[PreFilter, Filter, PreScore, Score, Reserve, PreBind],
-        |args, handle| Arc::new(binding::VolumeBinding::new(args.bind_timeout, handle)),
+        |args, handle| Arc::new(binding::VolumeBinding::new(args, handle)),
     ),
     row(zone::NAME, 0, &[PreFilter, Filter], |_, handle| {
         Arc::new(zone::VolumeZone::new(handle))
@@ -98,7 +99,7 @@ pub const REGISTRY: &[Row] = &[
         devices::NAME,
         2,
         &[PreEnqueue, PreFilter, Filter, PostFilter, Score, Reserve, PreBind],
-        |args, handle| Arc::new(devices::DynamicResources::new(args.filter_timeout, handle)),
+        |args, handle| Arc::new(devices::DynamicResources::new(args, handle)),
     ),
     row(preemption::NAME, 0, &[PreEnqueue, PostFilter], preemption::build),
     row(
@@ -107,10 +108,9 @@ pub const REGISTRY: &[Row] = &[
         &[PreScore, Score],
         balanced_allocation::build,
     ),
-    row(image_locality::NAME, 1, &[Score], |_, _| {
-        Arc::new(image_locality::ImageLocality)
-    }),
+    row(image_locality::NAME, 1, &[Score], image_locality::build),
     row(default_binder::NAME, 0, &[Bind], default_binder::build),
+    row(declared_features::NAME, 0, &[PreFilter, Filter], declared_features::build),
 ];
 
 /// Whether a resource is one that few pods ask for: those that do not are not scored by it.

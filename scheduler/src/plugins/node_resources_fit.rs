@@ -1,4 +1,5 @@
 //! Requests must fit into what is allocatable. By default the emptier node scores higher.
+use super::devices::{DeviceResources, ExtendedResources};
 use crate::config::args::{Args, Fit, Point, Strategy};
 use crate::framework::{
     ClusterEvent, Code, CycleState, Handle, Locality, NODE_SCORE_MAX, Node, NodeInfo, Plugin, PodInfo, Rejection,
@@ -11,10 +12,11 @@ pub const NAME: &str = "NodeResourcesFit";
 
 struct NodeResourcesFit {
     args: Fit,
+    extended_resources: Option<Arc<ExtendedResources>>,
 }
 
-pub fn build(args: &Args, _: &Handle) -> Arc<dyn Plugin> {
-    Arc::new(NodeResourcesFit { args: args.fit.clone() })
+pub fn build(args: &Args, handle: &Handle) -> Arc<dyn Plugin> {
+    Arc::new(NodeResourcesFit { args: args.fit.clone(), extended_resources: ExtendedResources::shared(handle) })
 }
 
 impl NodeResourcesFit {
@@ -26,7 +28,8 @@ impl NodeResourcesFit {
         })
     }
 
-    fn fits(&self, pod: &PodInfo, node: &Node, pods: usize, used: &Resources) -> Verdict {
+    /// `is_device` says which resources DynamicResources checks instead.
+    fn fits(&self, pod: &PodInfo, node: &Node, pods: usize, used: &Resources, is_device: impl Fn(&str) -> bool) -> Verdict {
         let (want, have) = (&pod.class.requests, &node.allocatable);
         let (mut code, mut reasons) = (Code::Unschedulable, SmallVec::new());
         let mut lacks = |want: i64, have: i64, used: i64| {
@@ -52,7 +55,7 @@ impl NodeResourcesFit {
             reasons.push("Insufficient ephemeral-storage".into());
         }
         for (name, want) in &want.scalars {
-            if !self.ignores(name) && lacks(*want, have.get(name), used.get(name)) {
+            if !self.ignores(name) && !is_device(name) && lacks(*want, have.get(name), used.get(name)) {
                 reasons.push(format!("Insufficient {name}").into());
             }
         }
@@ -68,7 +71,7 @@ impl NodeResourcesFit {
 }
 
 /// `part` of `whole` in percent, rounded down.
-fn percent(part: i64, whole: i64) -> i64 {
+pub(super) fn percent(part: i64, whole: i64) -> i64 {
     match part.checked_mul(NODE_SCORE_MAX) {
         Some(scaled) => scaled / whole,
         None => (i128::from(part) * i128::from(NODE_SCORE_MAX) / i128::from(whole)) as i64,
@@ -76,7 +79,7 @@ fn percent(part: i64, whole: i64) -> i64 {
 }
 
 /// The score of a resource by how full it is, on the broken line through `shape`.
-fn on_line(shape: &[Point], utilization: i64) -> i64 {
+pub(super) fn on_line(shape: &[Point], utilization: i64) -> i64 {
     let score = |p: &Point| p.score * 10;
     let Some(at) = shape.iter().position(|p| utilization <= p.utilization) else {
         return shape.last().map_or(0, score);
@@ -95,26 +98,27 @@ impl Plugin for NodeResourcesFit {
     }
 
     fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
-        let fits_empty = |node| self.fits(pod, node, 0, &Resources::default()).is_ok();
+        let is_device = |name: &str| self.extended_resources.iter().any(|resources| resources.class_name(name).is_some());
+        let fits_empty = |node| self.fits(pod, node, 0, &Resources::default(), is_device).is_ok();
         match event {
             ClusterEvent::NodeAdded(node) => fits_empty(node),
             ClusterEvent::NodeUpdated { old, new } => old.allocatable != new.allocatable && fits_empty(new),
             // A pod that left freed at least its place among the node's pods.
             ClusterEvent::AssignedPodRemoved(_) => true,
             ClusterEvent::AssignedPodUpdated { old, new } => old.class.requests != new.class.requests,
-            _ => false,
+            _ => ExtendedResources::may_help(pod, event),
         }
     }
 
-    fn filter(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
-        self.fits(pod, &node.node, node.pods.len(), &node.requested)
+    fn filter(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
+        self.fits(pod, &node.node, node.pods.len(), &node.requested, |name| DeviceResources::provides(state, name, &node.node))
     }
 
     fn locality(&self) -> Locality {
         Locality::Node
     }
 
-    fn score(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
+    fn score(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
         let (mut sum, mut weights) = (0, 0);
         for r in &self.args.resources {
             // Containers that request no CPU or memory are taken to use some all the same.
@@ -128,11 +132,16 @@ impl Plugin for NodeResourcesFit {
                 ),
                 _ => (&node.requested, &pod.class.requests),
             };
-            let (capacity, want) = (node.node.allocatable.get(&r.name), want.get(&r.name));
-            if capacity == 0 || (want == 0 && super::is_scalar(&r.name)) {
+            let want = want.get(&r.name);
+            let (capacity, used) = match super::is_scalar(&r.name) {
+                true if want == 0 => continue,
+                true => DeviceResources::capacity_and_usage(state, &r.name, node),
+                false => (node.node.allocatable.get(&r.name), used.get(&r.name)),
+            };
+            if capacity == 0 {
                 continue;
             }
-            let used = used.get(&r.name).saturating_add(want);
+            let used = used.saturating_add(want);
             let score = match &self.args.strategy {
                 Strategy::LeastAllocated => percent((capacity - used).max(0), capacity),
                 Strategy::MostAllocated => percent(used.min(capacity), capacity),

@@ -63,13 +63,14 @@ impl Meta {
         self.resource_version.parse().unwrap_or(0)
     }
 
+    /// Returns the uid of the object's controller.
+    pub fn controller_uid(&self) -> Option<&str> {
+        self.owner_references.iter().find(|owner| owner.controller).map(|owner| owner.uid.as_str())
+    }
+
     /// Fails unless the pod controls this object, which is a `kind`.
     pub fn check_owner(&self, kind: &str, pod: &PodInfo) -> Result<(), String> {
-        if self
-            .owner_references
-            .iter()
-            .any(|owner| owner.controller && owner.uid == pod.uid())
-        {
+        if self.controller_uid() == Some(pod.uid()) {
             return Ok(());
         }
         Err(not_owned(kind, &self.key(), pod))
@@ -172,18 +173,12 @@ pub trait Writable: Kind {
 pub struct Writer(pub Option<Client>);
 
 impl Writer {
-    /// Sends a strategic merge patch, or else a GET. `None` is a conflict.
-    async fn send(&self, path: &str, patch: Option<Value>) -> Result<Option<Vec<u8>>, String> {
+    /// Sends a request. A patch is a strategic merge patch. `None` is a conflict.
+    async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Option<Vec<u8>>, String> {
         let client = self.0.as_ref().ok_or("an offline evaluation cannot write")?;
-        let method = if patch.is_some() { Method::PATCH } else { Method::GET };
-        let body = patch.map(|patch| patch.to_string().into_bytes());
-        let answer = client.exchange(
-            method,
-            path,
-            "application/strategic-merge-patch+json",
-            "application/json",
-            body,
-        );
+        let content_type = if method == Method::PATCH { "application/strategic-merge-patch+json" } else { "application/json" };
+        let body = body.map(|body| body.to_string().into_bytes());
+        let answer = client.exchange(method, path, content_type, "application/json", body);
         match tokio::time::timeout(REQUEST_TIMEOUT, answer)
             .await
             .map_err(|e| format!("{path}: {e}"))?
@@ -194,9 +189,20 @@ impl Writer {
         }
     }
 
+    /// Sends a write that is not repeated after a conflict, and returns the response.
+    pub async fn write(&self, method: Method, path: &str, body: Value) -> Result<Vec<u8>, String> {
+        self.send(method, path, Some(body)).await?.ok_or_else(|| format!("{path} has changed in the meantime"))
+    }
+
+    /// Reads any object.
+    pub async fn read(&self, path: &str) -> Result<Value, String> {
+        let json = self.send(Method::GET, path, None).await?.unwrap_or_default();
+        serde_json::from_slice(&json).map_err(|error| format!("decode {path}: {error}"))
+    }
+
     /// The object as the server has it now.
     pub async fn refresh<K: Writable>(&self, object: &K) -> Result<Arc<K>, String> {
-        let fresh: Arc<K> = decode(&self.send(&object.path(), None).await?.unwrap_or_default())?;
+        let fresh: Arc<K> = decode(&self.send(Method::GET, &object.path(), None).await?.unwrap_or_default())?;
         if fresh.identity().uid != object.identity().uid {
             return Err(format!(
                 "{} {:?} got deleted in the meantime",
@@ -221,7 +227,7 @@ impl Writer {
                 return Ok(object);
             };
             patch["metadata"]["resourceVersion"] = object.identity().resource_version.into();
-            if let Some(json) = self.send(&path, Some(patch)).await? {
+            if let Some(json) = self.send(Method::PATCH, &path, Some(patch)).await? {
                 return decode(&json);
             }
             object = self.refresh(&*object).await?;
@@ -230,7 +236,8 @@ impl Writer {
     }
 }
 
-fn decode<K: Kind>(json: &[u8]) -> Result<Arc<K>, String> {
+/// Decodes the object in a response.
+pub fn decode<K: Kind>(json: &[u8]) -> Result<Arc<K>, String> {
     keelson_client::json::from_slice(json)
         .map(Arc::new)
         .map_err(|e| format!("decode {}: {e}", K::KIND))

@@ -57,6 +57,12 @@ impl Event {
         Self::new(pod, ["Normal", "Scheduled", "Binding"], note)
     }
 
+    /// Returns the event of a pod whose binding waits for the conditions of its devices.
+    pub fn waits_for_devices(pod: &PodInfo, node: &str) -> Self {
+        let note = format!("waiting for binding conditions for device on node {node}");
+        Self::new(&Arc::new(pod.clone()), ["Normal", "BindingConditionsPending", "Scheduling"], note)
+    }
+
     pub(super) fn failed(pod: &Arc<PodInfo>, message: &str) -> Self {
         Self::new(pod, ["Warning", "FailedScheduling", "Scheduling"], message.into())
     }

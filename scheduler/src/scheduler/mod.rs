@@ -71,7 +71,9 @@ pub async fn run(config: &Config, options: &Options, client: Client, leadership:
     let _end = stop.clone().drop_guard();
     // A process that was paused past its Lease must not write what it decided before.
     let client = leadership.guard(client);
-    let handle = Handle::new(Some(client.clone()), options.features);
+    let (events, writer) = Events::new(options.event_client.as_ref().unwrap_or(&client).clone());
+    let mut handle = Handle::new(Some(client.clone()), options.features);
+    handle.events = Some(events.clone());
     let profiles = crate::plugins::profiles(config, &handle);
 
     let (sender, updates) = mpsc::channel(BATCHES_WAITING_MAX);
@@ -86,7 +88,6 @@ pub async fn run(config: &Config, options: &Options, client: Client, leadership:
     for sink in sinks {
         services.spawn(crate::watch::follow(client.clone(), sink, sender.clone()));
     }
-    let (events, writer) = Events::new(options.event_client.as_ref().unwrap_or(&client).clone());
     services.spawn(writer);
 
     let timing = Timing {

@@ -18,7 +18,7 @@ pub const FIELDS: &str = "metadata(*,-managedFields),\
     spec(nodeName,hostname,subdomain,priorityClassName,activeDeadlineSeconds,affinity,tolerations,resources,overhead,\
     resourceClaims,volumes(name,persistentVolumeClaim,ephemeral),\
     containers(name,ports,resources,restartPolicy),initContainers(name,ports,resources,restartPolicy)),\
-    status(phase,reason,qosClass,startTime,podIP,podIPs,resourceClaimStatuses,\
+    status(phase,reason,qosClass,startTime,podIP,podIPs,resourceClaimStatuses,resources,allocatedResources,\
     conditions(type,status,reason,lastTransitionTime),\
     containerStatuses(name,restartCount,resources,allocatedResources,state(waiting,terminated)),\
     initContainerStatuses(name,restartCount,resources,allocatedResources,state(waiting,terminated)),\
@@ -86,6 +86,8 @@ pub struct Status {
     #[serde(rename = "podIPs")]
     pub pod_ips: Option<Vec<api::PodIP>>,
     pub resource_claim_statuses: Option<Vec<api::PodResourceClaimStatus>>,
+    pub resources: Option<Shared<api::ResourceRequirements>>,
+    pub allocated_resources: Option<Shared<BTreeMap<String, Quantity>>>,
     pub conditions: Option<Vec<Condition>>,
     pub container_statuses: Option<Vec<ContainerStatus>>,
     pub init_container_statuses: Option<Vec<ContainerStatus>>,

@@ -5,6 +5,7 @@ mod timeouts;
 use k8s_openapi::api::core::v1;
 use keelson_machinery::status::FieldError;
 pub use pods::{PodAffinity, Preemption, Spread};
+pub use timeouts::check_gates;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -94,6 +95,10 @@ pub struct Args {
     pub bind_timeout: Duration,
     /// How long DynamicResources may search on one node; zero is no limit.
     pub filter_timeout: Duration,
+    /// How long DynamicResources waits for the binding conditions of devices, if that is set.
+    pub device_binding_timeout: Option<Duration>,
+    /// How VolumeBinding scores the used share of storage, if that is set.
+    pub storage_shape: Option<Vec<Point>>,
 }
 
 impl Default for Args {
@@ -107,6 +112,7 @@ impl Default for Args {
             preemption: Preemption::default(),
             bind_timeout: timeouts::BIND,
             filter_timeout: timeouts::FILTER,
+device_binding_timeout: None, storage_shape: None,
         }
     }
 }
@@ -188,8 +194,18 @@ impl Args {
             "PodTopologySpread" => self.spread = read::<pods::FileSpread>(plugin, args)?.checked(path, errors),
             "InterPodAffinity" => self.pod_affinity = read::<PodAffinity>(plugin, args)?.checked(path, errors),
             "DefaultPreemption" => self.preemption = read::<Preemption>(plugin, args)?.checked(path, errors),
-            "VolumeBinding" => self.bind_timeout = timeouts::bind(args, path, errors),
-            "DynamicResources" => self.filter_timeout = timeouts::filter(args, path, errors),
+            "VolumeBinding" => {
+                self.bind_timeout = timeouts::bind(args, path, errors);
+                let points = read::<FileRatio>(plugin, args)?.shape;
+                if !points.is_empty() {
+                    shape(&points, &format!("{path}.shape"), errors);
+                    self.storage_shape = Some(points);
+                }
+            }
+            "DynamicResources" => {
+                self.filter_timeout = timeouts::filter(args, path, errors);
+                self.device_binding_timeout = timeouts::device_binding(args, path, errors);
+            }
             _ => return Ok(false),
         }
         Ok(true)

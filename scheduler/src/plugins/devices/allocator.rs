@@ -1,18 +1,18 @@
 //! The structured allocator: a depth-first search over the devices of one node. The first solution wins.
 use super::inventory::{Device, Reachable};
 use super::requests::{Request, Wish};
-use super::{failure, refusal};
+use super::{capacity, failure, refusal};
 use crate::framework::{Rejection, Verdict};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-const DEVICES_PER_CLAIM_MAX: usize = 32;
+pub const DEVICES_PER_CLAIM_MAX: usize = 32;
 /// Bounds the depth of the search, and so the stack.
 const DEVICES_PER_POD_MAX: usize = 512;
 /// A longer search leaves the async runtime, which the API server may share.
 const BRIEF: Duration = Duration::from_millis(5);
-const TIMED_OUT: &str = "timed out trying to allocate devices";
+pub const TIMED_OUT: &str = "timed out trying to allocate devices";
 
 /// The chosen devices in the order of the requests, each with what it satisfies.
 pub type Solution = Vec<(Arc<Wish>, Device)>;
@@ -205,21 +205,46 @@ impl<'a> Search<'a> {
             return false;
         }
         let mut users = self.chosen.iter().filter(|(_, chosen)| std::ptr::eq(*chosen, device));
-        match wish.admin_access {
-            true => users.all(|(other, _)| !other.is_of(&wish.claim)),
-            false => !device.in_use && users.next().is_none(),
+        let is_available = if device.in_use && !wish.admin_access {
+            false
+        } else if let Some(share) = wish.share(device) {
+            let chosen_shares: Vec<_> = users.filter_map(|(other, _)| other.share(device)).collect();
+            let total = capacity::total(chosen_shares.iter().chain([&share, &device.consumed]));
+            capacity::covers(&device.spec().capacity, &total)
+        } else {
+            users.all(|(other, _)| wish.admin_access && !other.is_of(&wish.claim))
+        };
+        is_available && self.has_counters_for(device)
+    }
+
+    /// Returns whether the counters of a pool cover a device beside those that are chosen.
+    fn has_counters_for(&self, device: &Device) -> bool {
+        // A shared device draws only once, with its first share.
+        let draws = |device: &Device| !(device.spec().consumes_counters.is_empty() || device.is_shareable && device.is_allocated);
+        if !draws(device) {
+            return true;
         }
+        let mut drawing = vec![device];
+        for (_, chosen) in &self.chosen {
+            let is_counted = chosen.is_shareable && drawing.iter().any(|other| std::ptr::eq(*other, *chosen));
+            if Arc::ptr_eq(&chosen.counters, &device.counters) && draws(chosen) && !is_counted {
+                drawing.push(chosen);
+            }
+        }
+        device.counters.cover(drawing.into_iter().map(Device::spec))
     }
 
     fn meets_constraints(&self, wish: &Wish, device: &Device) -> bool {
         let constraints = wish.claim.spec.devices.constraints.iter();
-        constraints.filter(|c| wish.is_among(&c.requests)).all(|c| {
-            let first = self
+        constraints.filter(|constraint| wish.is_among(&constraint.requests)).all(|constraint| {
+            let must_match = !constraint.match_attribute.is_empty();
+            let attribute = if must_match { &constraint.match_attribute } else { &constraint.distinct_attribute };
+            let mut others = self
                 .chosen
                 .iter()
-                .find(|(other, _)| other.is_of(&wish.claim) && other.is_among(&c.requests));
-            let value = device.attribute(&c.match_attribute);
-            value.is_some() && first.is_none_or(|(_, first)| first.attribute(&c.match_attribute) == value)
+                .filter(|(other, _)| other.is_of(&wish.claim) && other.is_among(&constraint.requests));
+            let value = device.attribute(attribute);
+            value.is_some() && others.all(|(_, other)| (other.attribute(attribute) == value) == must_match)
         })
     }
 }

@@ -1,12 +1,16 @@
-//! Which devices a node can reach, and which of them are taken.
-use super::kinds::{DeviceTaintRule, ResourceClaim, ResourceSlice};
-use crate::framework::{Handle, Node, NodeSelector, Store};
-use crate::plugins::stored::{Index, Meta};
+//! Which devices a node can reach, and what is left of them.
+use keelson_machinery::tree;
+use super::capacity::{self, Amounts};
+use super::counters::Counters;
+use super::kinds::{DeviceSpec, DeviceTaintRule, Nodes, ResourceClaim, ResourceSlice};
+use super::ledger::Ledger;
+use crate::framework::{Handle, Node, Store};
+use crate::plugins::stored::Index;
 use keelson_pods::device_taints;
-use keelson_upstream::Gate;
+use keelson_upstream::{Features, Gate};
 use parking_lot::Mutex;
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 /// One device of a slice.
@@ -16,7 +20,16 @@ pub struct Device {
     pub id: String,
     pub slice: Arc<ResourceSlice>,
     position: usize,
+    /// Whether several claims may each have a share of it.
+    pub is_shareable: bool,
+    /// Whether a claim has it, or a share of it.
+    pub is_allocated: bool,
+    /// Whether a claim has all of it.
     pub in_use: bool,
+    /// The sum of its allocated shares.
+    pub consumed: Amounts,
+    /// The counters of its pool.
+    pub counters: Arc<Counters>,
     /// Its own taints, and those of the rules that select it.
     taints: Vec<Value>,
 }
@@ -31,7 +44,17 @@ impl Device {
     }
 
     pub fn json(&self) -> &Value {
-        &self.slice.spec.devices[self.position]
+        &self.slice.spec.devices[self.position].json
+    }
+
+    /// Returns the fields that allocation reads.
+    pub fn spec(&self) -> &DeviceSpec {
+        &self.slice.spec.devices[self.position].spec
+    }
+
+    /// Returns the nodes that reach it.
+    pub fn nodes(&self) -> &Nodes {
+        if self.slice.spec.per_device_node_selection { &self.spec().nodes } else { &self.slice.spec.nodes }
     }
 
     /// An attribute by its name with a domain.
@@ -45,201 +68,158 @@ impl Device {
 /// What a node can reach.
 #[derive(Default)]
 pub struct Reachable {
-    /// Ordered by pool and slice.
+    /// The devices, ordered by pool and slice. Pools that make a binding wait come last.
     pub devices: Vec<Device>,
     /// A pool that was left out because it lacks slices.
     pub incomplete: Option<String>,
-    /// A pool that was left out because it lists a device twice.
+    /// A pool that was left out because it lists a device twice, or its counters do not add up.
     pub invalid: Option<String>,
 }
 
-/// An allocation that the store of claims does not show yet.
-struct Assumed {
-    devices: Vec<String>,
-    /// The claim's first version with the allocation, once that is written.
-    written: Option<u64>,
+/// Why the devices of a pool are left out.
+enum PoolFault {
+    Outdated,
+    Incomplete,
+    Invalid,
 }
 
-#[derive(Default)]
-struct Ledger {
-    /// How many claims hold each device.
-    holders: HashMap<String, usize>,
-    /// By the claim's uid.
-    assumed: HashMap<String, Assumed>,
-}
+type Slices = Vec<Arc<ResourceSlice>>;
 
-impl Ledger {
-    fn hold(&mut self, device: String) {
-        *self.holders.entry(device).or_default() += 1;
-    }
-
-    fn release(&mut self, device: String) {
-        if let Some(holders @ 2..) = self.holders.remove(&device) {
-            self.holders.insert(device, holders - 1);
-        }
-    }
-
-    fn forget(&mut self, uid: &str) {
-        self.assumed
-            .remove(uid)
-            .into_iter()
-            .flat_map(|a| a.devices)
-            .for_each(|device| self.release(device));
-    }
-
-    fn observe(&mut self, old: Option<&ResourceClaim>, new: Option<&ResourceClaim>) {
-        new.into_iter()
-            .flat_map(ResourceClaim::held)
-            .for_each(|device| self.hold(device));
-        let Some(old) = old else { return };
-        old.held().for_each(|device| self.release(device));
-        let uid = &old.metadata.uid;
-        let written = self.assumed.get(uid).and_then(|assumed| assumed.written);
-        let is_settled = |new: &ResourceClaim| {
-            new.metadata.uid != *uid
-                || new.status.allocation.is_some()
-                || written.is_some_and(|version| new.metadata.version() >= version)
-        };
-        if new.is_none_or(is_settled) {
-            self.forget(uid);
-        }
-    }
-}
-
-/// One is shared by all profiles.
+/// The devices of the cluster. One inventory is shared by all profiles.
 pub struct Inventory {
     /// Slices that name no node are under the empty name.
     by_node: Index<ResourceSlice>,
     by_pool: Index<ResourceSlice>,
-    ledger: Arc<Mutex<Ledger>>,
-    has_taints: bool,
+    pub ledger: Arc<Mutex<Ledger>>,
+    features: Features,
     /// It is `None` while the gate of the rules is off.
     rules: Option<Store<DeviceTaintRule>>,
 }
 
+fn devices_of(slices: &Slices) -> impl Iterator<Item = &DeviceSpec> {
+    slices.iter().flat_map(|slice| &slice.spec.devices).map(|device| &device.spec)
+}
+
 impl Inventory {
     pub fn new(handle: &Handle) -> Self {
-        let (slices, ledger) = (handle.store::<ResourceSlice>(), Arc::<Mutex<Ledger>>::default());
+        let slices = handle.store::<ResourceSlice>();
+        let ledger = Arc::<Mutex<Ledger>>::default();
         let observer = ledger.clone();
         handle
             .store::<ResourceClaim>()
             .on_change(move |_, old, new| observer.lock().observe(old.as_deref(), new.as_deref()));
         Inventory {
-            by_node: Index::new(&slices, |slice| slice.spec.node_name.clone()),
+            by_node: Index::new(&slices, |slice| slice.spec.nodes.node_name.clone()),
             by_pool: Index::new(&slices, ResourceSlice::pool_id),
             ledger,
-            has_taints: handle.features.has(Gate::DRADeviceTaints),
+            features: handle.features,
             rules: handle.features.has(Gate::DRADeviceTaintRules).then(|| handle.store()),
         }
     }
 
+    fn slices_of(&self, node: &Node) -> impl Iterator<Item = Arc<ResourceSlice>> {
+        let slices = self.by_node.get(&node.name).into_iter().chain(self.by_node.get(""));
+        slices.filter(|slice| slice.is_reached_by(node))
+    }
+
+    /// Returns the devices that can be allocated on a node.
     pub fn reachable(&self, node: &Node) -> Reachable {
-        let shared = self.by_node.get("").into_iter().filter(|slice| {
-            slice.spec.all_nodes
-                || slice
-                    .spec
-                    .node_selector
-                    .as_ref()
-                    .is_some_and(|s| NodeSelector::new(s).matches(node))
-        });
-        let mut pools = BTreeMap::<_, Vec<_>>::new();
-        for slice in self.by_node.get(&node.name).into_iter().chain(shared) {
+        let mut pools = BTreeMap::<_, Slices>::new();
+        for slice in self.slices_of(node) {
             pools.entry(slice.pool_id()).or_default().push(slice);
         }
         let mut found = Reachable::default();
-        for (id, slices) in pools {
-            self.add_pool(&mut found, id, slices);
+        let mut slow_to_bind = Vec::new();
+        let has_conditions = |device: &Device| !device.spec().binding_conditions.is_empty();
+        for (pool, slices) in pools {
+            match self.devices_of_pool(&pool, slices, node) {
+                Ok(devices) if devices.iter().any(has_conditions) => slow_to_bind.extend(devices),
+                Ok(devices) => found.devices.extend(devices),
+                Err(PoolFault::Outdated) => {}
+                Err(PoolFault::Incomplete) => found.incomplete = Some(pool),
+                Err(PoolFault::Invalid) => found.invalid = Some(pool),
+            }
         }
+        found.devices.extend(slow_to_bind);
         found
     }
 
-    fn add_pool(&self, found: &mut Reachable, pool: String, mut slices: Vec<Arc<ResourceSlice>>) {
-        let versions = slices
-            .iter()
-            .map(|s| (s.spec.pool.generation, s.spec.pool.resource_slice_count));
+    /// Returns all devices that are published for a node, whatever the state of their pools.
+    pub fn published(&self, node: &Node) -> Vec<Device> {
+        self.devices(&self.slices_of(node).collect(), node, Counters::default(), &self.ledger.lock())
+    }
+
+    fn devices_of_pool(&self, pool: &str, mut slices: Slices, node: &Node) -> Result<Vec<Device>, PoolFault> {
+        let versions = slices.iter().map(|slice| (slice.spec.pool.generation, slice.spec.pool.resource_slice_count));
         let (generation, count) = versions.max().unwrap_or_default();
         slices.retain(|slice| slice.spec.pool.generation == generation);
-        if slices.len() != count {
-            // The other slices may be for other nodes.
-            let all = self.by_pool.get(&pool);
-            if all.iter().any(|slice| slice.spec.pool.generation > generation) {
-                return;
-            }
-            if all
-                .iter()
-                .filter(|slice| slice.spec.pool.generation == generation)
-                .count()
-                != count
-            {
-                found.incomplete = Some(pool);
-                return;
-            }
+        // The other slices may be for other nodes.
+        let mut whole_pool = if slices.len() == count { slices.clone() } else { self.by_pool.get(pool) };
+        if whole_pool.iter().any(|slice| slice.spec.pool.generation > generation) {
+            return Err(PoolFault::Outdated);
         }
+        whole_pool.retain(|slice| slice.spec.pool.generation == generation);
+        if whole_pool.len() != count {
+            return Err(PoolFault::Incomplete);
+        }
+        let mut names = HashSet::new();
+        if !devices_of(&slices).all(|device| names.insert(&device.name)) {
+            return Err(PoolFault::Invalid);
+        }
+        let ledger = self.ledger.lock();
+        let mut counters = Counters::default();
+        if self.features.has(Gate::DRAPartitionableDevices) {
+            let sets = whole_pool.iter().flat_map(|slice| &slice.spec.shared_counters);
+            let is_allocated = |device: &DeviceSpec| !ledger.shares(&format!("{pool}/{}", device.name)).is_empty();
+            counters = Counters::new(sets, devices_of(&whole_pool), is_allocated).ok_or(PoolFault::Invalid)?;
+        }
+        Ok(self.devices(&slices, node, counters, &ledger))
+    }
+
+    /// Returns whether a device is offered to a node that reaches its slice. Fields outlive their gate in the store.
+    fn is_offered(&self, slice: &ResourceSlice, device: &DeviceSpec, node: &Node) -> bool {
+        let has_own_nodes = slice.spec.per_device_node_selection;
+        let is_partition = has_own_nodes || !device.consumes_counters.is_empty();
+        (!is_partition || self.features.has(Gate::DRAPartitionableDevices))
+            && (device.binding_conditions.is_empty() || self.features.has(Gate::DRADeviceBindingConditions))
+            && (!has_own_nodes || device.nodes.contains(node))
+    }
+
+    fn devices(&self, slices: &Slices, node: &Node, counters: Counters, ledger: &Ledger) -> Vec<Device> {
+        let counters = Arc::new(counters);
         let rules = self.rules.as_ref().map(Store::list).unwrap_or_default();
-        let (ledger, mut names, before) = (self.ledger.lock(), HashSet::new(), found.devices.len());
-        for slice in &slices {
+        let mut devices = Vec::new();
+        for slice in slices {
+            let pool = slice.pool_id();
             for (position, device) in slice.spec.devices.iter().enumerate() {
-                let name = device["name"].as_str().unwrap_or_default();
-                if !names.insert(name) {
-                    found.devices.truncate(before);
-                    found.invalid = Some(pool);
-                    return;
+                if !self.is_offered(slice, &device.spec, node) {
+                    continue;
                 }
-                let id = format!("{pool}/{name}");
-                let own_taints = device["taints"]
-                    .as_array()
-                    .filter(|_| self.has_taints)
-                    .into_iter()
-                    .flatten();
+                let name = &device.spec.name;
+                let mut taints = Vec::new();
+                if self.features.has(Gate::DRADeviceTaints) {
+                    taints.extend_from_slice(tree::items(&device.json["taints"]));
+                }
                 let selecting = rules
                     .iter()
                     .filter(|rule| device_taints::selects(&rule.spec, &slice.spec.driver, &slice.spec.pool.name, name));
-                // Partitionable devices are not built.
-                if device.get("consumesCounters").is_none() {
-                    found.devices.push(Device {
-                        in_use: ledger.holders.contains_key(&id),
-                        id,
-                        slice: slice.clone(),
-                        position,
-                        taints: own_taints
-                            .chain(selecting.map(|rule| &rule.spec["taint"]))
-                            .cloned()
-                            .collect(),
-                    });
-                }
+                taints.extend(selecting.map(|rule| rule.spec["taint"].clone()));
+                let id = format!("{pool}/{name}");
+                let shares = ledger.shares(&id);
+                let is_shareable = device.spec.allow_multiple_allocations && self.features.has(Gate::DRAConsumableCapacity);
+                devices.push(Device {
+                    is_shareable,
+                    is_allocated: !shares.is_empty(),
+                    in_use: shares.iter().any(|share| share.is_none() || !is_shareable),
+                    consumed: capacity::total(shares.iter().flatten()),
+                    counters: counters.clone(),
+                    id,
+                    slice: slice.clone(),
+                    position,
+                    taints,
+                });
             }
         }
-    }
-
-    pub fn is_assumed(&self, claim: &Meta) -> bool {
-        self.ledger.lock().assumed.contains_key(&claim.uid)
-    }
-
-    /// Takes the devices until the store shows the claim allocated or gone.
-    pub fn assume(&self, claim: &Meta, devices: Vec<String>) {
-        let mut ledger = self.ledger.lock();
-        devices.iter().for_each(|device| ledger.hold(device.clone()));
-        ledger
-            .assumed
-            .insert(claim.uid.clone(), Assumed { devices, written: None });
-    }
-
-    /// Notes that this version of the claim is allocated.
-    pub fn confirm(&self, claim: &Meta) {
-        if let Some(assumed) = self.ledger.lock().assumed.get_mut(&claim.uid) {
-            assumed.written.get_or_insert(claim.version());
-        }
-    }
-
-    /// Frees the assumed devices, unless their allocation is written and newer than the store's version `seen`.
-    pub fn abandon(&self, claim: &Meta, seen: u64) {
-        let mut ledger = self.ledger.lock();
-        if ledger
-            .assumed
-            .get(&claim.uid)
-            .is_some_and(|assumed| assumed.written <= Some(seen))
-        {
-            ledger.forget(&claim.uid);
-        }
+        devices
     }
 }

@@ -1,4 +1,5 @@
 //! The requests of unallocated claims, with their classes looked up and their selectors compiled.
+use super::capacity::{self, Amounts};
 use super::inventory::Device;
 use super::kinds::{Alternative, DeviceClass, ResourceClaim};
 use super::{failure, refusal};
@@ -25,6 +26,8 @@ pub struct Wish {
     pub count: Option<usize>,
     pub admin_access: bool,
     pub tolerations: Vec<serde_json::Value>,
+    /// The amounts that it needs of a device.
+    capacity: Amounts,
     /// Each with its origin, as errors name it.
     selectors: Vec<(String, Arc<Selector>)>,
 }
@@ -37,7 +40,13 @@ impl Wish {
                 return Ok(false);
             }
         }
-        Ok(true)
+        let needs_capacity = device.is_shareable || !self.capacity.is_empty();
+        Ok(!needs_capacity || capacity::share(&device.spec().capacity, &self.capacity).is_some())
+    }
+
+    /// Returns what it takes of a device that it selects, or `None` if it takes the whole device.
+    pub fn share(&self, device: &Device) -> Option<Amounts> {
+        device.is_shareable.then(|| capacity::share(&device.spec().capacity, &self.capacity))?
     }
 
     /// Whether the `requests` of a constraint or configuration mean this one.
@@ -69,7 +78,7 @@ impl Compiler {
 
     pub fn requests(&self, claim: &Arc<ResourceClaim>) -> Result<Vec<Request>, Rejection> {
         let (devices, key) = (&claim.spec.devices, claim.metadata.key());
-        if let Some(n) = devices.constraints.iter().position(|c| c.match_attribute.is_empty()) {
+        if let Some(n) = devices.constraints.iter().position(|c| c.match_attribute.is_empty() && c.distinct_attribute.is_empty()) {
             return Err(failure(format!(
                 "claim {key}, constraint #{n}: empty constraint (unsupported constraint type?)"
             )));
@@ -87,6 +96,12 @@ impl Compiler {
             }
         });
         compiled.collect()
+    }
+
+    /// Returns a request for any one device of a class.
+    pub fn any_device(&self, device_class_name: String) -> Result<Arc<Wish>, Rejection> {
+        let alternative = Alternative { device_class_name, ..Alternative::default() };
+        self.wish(&Arc::default(), String::new(), None, &alternative)
     }
 
     fn wish(
@@ -131,6 +146,7 @@ impl Compiler {
             count,
             admin_access: spec.admin_access,
             tolerations: spec.tolerations.clone(),
+            capacity: spec.capacity.requests.clone(),
             selectors,
         }))
     }

@@ -1,63 +1,80 @@
 //! Writes the status of ResourceClaims.
+use keelson_upstream::{Features, Gate, KubernetesVersion};
 use super::allocator::Solution;
 use super::inventory::Device;
 use super::kinds::ResourceClaim;
 use super::requests::Wish;
 use crate::framework::PodInfo;
-use crate::plugins::stored::Writer;
+use crate::plugins::stored::{Writable, Writer};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 const FINALIZER: &str = "resource.kubernetes.io/delete-protection";
 
 /// The claim's part of a solution, as `status.allocation`.
-pub fn allocation(claim: &Arc<ResourceClaim>, solution: &Solution) -> Value {
+pub fn allocation(claim: &Arc<ResourceClaim>, solution: &Solution, node: &str, features: &Features) -> Value {
     let own = || solution.iter().filter(|(wish, _)| wish.is_of(claim));
     let results = own().map(|(wish, device)| {
         let slice = &device.slice.spec;
-        json!({"request": wish.name, "driver": slice.driver, "pool": slice.pool.name, "device": device.json()["name"],
+        let mut result = json!({"request": wish.name, "driver": slice.driver, "pool": slice.pool.name, "device": device.json()["name"],
             "adminAccess": wish.admin_access.then_some(true),
-            "tolerations": (!wish.tolerations.is_empty()).then_some(&wish.tolerations)})
+            "tolerations": (!wish.tolerations.is_empty()).then_some(&wish.tolerations)});
+        if let Some(share) = wish.share(device) {
+            result["shareID"] = uuid::Uuid::new_v4().to_string().into();
+            result["consumedCapacity"] = json!(share);
+        }
+        if !device.spec().binding_conditions.is_empty() {
+            result["bindingConditions"] = json!(device.spec().binding_conditions);
+            result["bindingFailureConditions"] = json!(device.spec().binding_failure_conditions);
+        }
+        result
     });
     let (mut wishes, devices): (Vec<_>, Vec<_>) = own().map(|(wish, device)| (&**wish, device)).unzip();
     wishes.dedup_by(|a, b| a.name == b.name);
-    json!({"devices": {"results": results.collect::<Value>(), "config": configuration(claim, &wishes)},
-        "nodeSelector": node_term(&devices).map(|term| json!({"nodeSelectorTerms": [term]}))})
+    let config = configuration(claim, &wishes, features.version());
+    let mut allocation = json!({"devices": {"results": results.collect::<Value>(), "config": config},
+        "nodeSelector": node_term(&devices, node).map(|term| json!({"nodeSelectorTerms": [term]}))});
+    if features.has(Gate::DRADeviceBindingConditions) {
+        allocation["allocationTimestamp"] = format!("{:.0}", jiff::Timestamp::now()).into();
+    }
+    allocation
 }
 
 /// The configuration of each class that is used, then that of the claim.
-fn configuration(claim: &ResourceClaim, wishes: &[&Wish]) -> Vec<Value> {
+fn configuration(claim: &ResourceClaim, wishes: &[&Wish], version: KubernetesVersion) -> Vec<Value> {
+    let entry = |source: &str, requests: &[String], opaque: &Value| {
+        let applies_to_all = version >= KubernetesVersion::V1_36 && wishes.iter().all(|wish| wish.is_among(requests));
+        json!({"source": source, "requests": if applies_to_all { &[] } else { requests }, "opaque": opaque})
+    };
     let mut all = Vec::new();
     for wish in wishes {
         let users = wishes.iter().filter(|other| Arc::ptr_eq(&other.class, &wish.class));
-        let requests: Vec<_> = users.map(|other| &other.name).collect();
-        if requests.first() == Some(&&wish.name) {
+        let requests: Vec<_> = users.map(|other| other.name.clone()).collect();
+        if requests.first() == Some(&wish.name) {
             let entries = wish.class.spec.config.iter();
-            all.extend(entries.map(|c| json!({"source": "FromClass", "requests": requests, "opaque": c.opaque})));
+            all.extend(entries.map(|c| entry("FromClass", &requests, &c.opaque)));
         }
     }
     for c in &claim.spec.devices.config {
         if c.requests.is_empty() || wishes.iter().any(|wish| wish.is_among(&c.requests)) {
-            all.push(json!({"source": "FromClaim", "requests": c.requests, "opaque": c.opaque}));
+            all.push(entry("FromClaim", &c.requests, &c.opaque));
         }
     }
     all
 }
 
 /// Selects the nodes that reach all of the devices; `None` means every node.
-fn node_term(devices: &[&Device]) -> Option<Value> {
+fn node_term(devices: &[&Device], node: &str) -> Option<Value> {
     let (mut fields, mut labels) = (Vec::new(), Vec::new());
-    for slice in devices.iter().map(|device| &device.slice.spec) {
-        if !slice.node_name.is_empty() {
-            let name = json!({"key": "metadata.name", "operator": "In", "values": [slice.node_name]});
+    for device in devices {
+        let nodes = device.nodes();
+        let terms = nodes.node_selector.as_ref().map_or(&[][..], |selector| &selector.node_selector_terms);
+        // Alternative terms, which only a device can have, do not merge into one.
+        if !nodes.node_name.is_empty() || device.spec().binds_to_node || terms.len() > 1 {
+            let name = json!({"key": "metadata.name", "operator": "In", "values": [node]});
             return Some(json!({"matchFields": [name]}));
         }
-        // The API allows one term per slice.
-        for term in slice
-            .node_selector
-            .iter()
-            .flat_map(|selector| &selector.node_selector_terms)
-        {
+        for term in terms {
             for (all, more) in [
                 (&mut fields, &term.match_fields),
                 (&mut labels, &term.match_expressions),
@@ -132,4 +149,12 @@ pub async fn deallocate(writer: &Writer, claim: Arc<ResourceClaim>, pod: &PodInf
         false => Err(format!("claim {} got reserved in the meantime", claim.metadata.key())),
     };
     writer.update(claim, "/status", &change).await.map(drop)
+}
+
+/// Deletes a claim that the scheduler has created. Its devices are free at once, since no pod has run with them.
+pub async fn delete(writer: &Writer, claim: Arc<ResourceClaim>) -> Result<(), String> {
+    let patch = json!({"metadata": {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}});
+    let claim = writer.update(claim, "", &|_| Ok(Some(patch.clone()))).await?;
+    let options = json!({"preconditions": {"uid": claim.metadata.uid}});
+    writer.write(http::Method::DELETE, &claim.path(), options).await.map(drop)
 }

@@ -1,8 +1,10 @@
 //! VolumeBinding: keeps a pod near its volumes, and binds the claims that wait for their first consumer.
+use keelson_upstream::Gate;
+use crate::config::args::{Args, Point};
 use super::binder::{Binder, Reservation};
 use super::kinds::{CSIDriver, CSIStorageCapacity};
 use super::matching::{Choices, Demands};
-use super::{changes_own_claim, claims_of, frees_volumes, key_of};
+use super::{changes_own_claim, claims_of, frees_volumes, key_of, scoring};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, Code, CycleState, Feasible, Handle, NodeInfo, Plugin, PodInfo, Rejection,
     Verdict,
@@ -20,13 +22,17 @@ pub const NAME: &str = "VolumeBinding";
 pub struct VolumeBinding {
     binder: Arc<Binder>,
     timeout: Duration,
+    /// The score by the used share of storage, or `None` while nodes are not scored.
+    shape: Option<Vec<Point>>,
 }
 
 impl VolumeBinding {
-    pub fn new(timeout: Duration, handle: &Handle) -> Self {
+    pub fn new(args: &Args, handle: &Handle) -> Self {
+        let shape = args.storage_shape.as_deref().unwrap_or(&scoring::DEFAULT_SHAPE);
         VolumeBinding {
             binder: handle.shared(|| Binder::new(handle)),
-            timeout,
+            timeout: args.bind_timeout,
+            shape: handle.features.has(Gate::StorageCapacityScoring).then(|| shape.to_vec()),
         }
     }
 
@@ -126,9 +132,15 @@ impl Plugin for VolumeBinding {
         choices(state.require(NAME)?, node).map(drop)
     }
 
-    /// Scoring by capacity is off in Kubernetes 1.35.
-    fn pre_score(&self, _: &mut CycleState, _: &PodInfo, _: &Cluster, _: &[Feasible]) -> bool {
-        false
+    fn pre_score(&self, state: &mut CycleState, _: &PodInfo, _: &Cluster, _: &[Feasible]) -> bool {
+        self.shape.is_some() && state.read::<Demands>().is_some_and(|demands| !demands.waiting.is_empty())
+    }
+
+    fn score(&self, state: &CycleState, _: &PodInfo, node: &NodeInfo) -> i64 {
+        let Some((shape, demands)) = self.shape.as_ref().zip(state.read::<Demands>()) else {
+            return 0;
+        };
+        choices(demands, node).map_or(0, |choices| scoring::score(shape, demands, &choices, &node.node))
     }
 
     fn reserve(&self, state: &mut CycleState, _: &PodInfo, node: &NodeInfo) -> Verdict {

@@ -23,6 +23,7 @@ api_structs! {
 
     pub struct DriverSpec {
         pub storage_capacity: bool,
+        pub prevent_pod_scheduling_if_missing: bool,
     }
 
     pub struct CSIStorageCapacity {
@@ -133,6 +134,11 @@ impl Writable for Volume {
 }
 
 impl CSINode {
+    /// Returns whether a driver is installed on the node.
+    pub fn has_driver(&self, name: &str) -> bool {
+        self.spec.drivers.iter().any(|driver| driver.name == name)
+    }
+
     /// The drivers that can attach only so many volumes to the node.
     pub fn limits(&self) -> impl Iterator<Item = (&str, usize)> {
         self.spec

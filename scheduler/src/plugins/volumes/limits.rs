@@ -1,5 +1,6 @@
 //! NodeVolumeLimits: a CSI driver attaches only so many volumes to a node.
-use super::kinds::{CSINode, VolumeAttachment};
+use keelson_upstream::Gate;
+use super::kinds::{CSIDriver, CSINode, VolumeAttachment};
 use super::{Storage, changes_own_claim, claims_of, frees_volumes, key_of};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, Rejection, Store, Verdict,
@@ -14,6 +15,8 @@ pub const NAME: &str = "NodeVolumeLimits";
 pub struct NodeVolumeLimits {
     storage: Storage,
     nodes: Store<CSINode>,
+    /// It is `None` while drivers cannot keep pods off the nodes that lack them.
+    drivers: Option<Store<CSIDriver>>,
     /// By node.
     attachments: Arc<Index<VolumeAttachment>>,
 }
@@ -37,6 +40,7 @@ impl NodeVolumeLimits {
         NodeVolumeLimits {
             storage: Storage::new(handle),
             nodes: handle.store(),
+            drivers: handle.features.has(Gate::VolumeLimitScaling).then(|| handle.store()),
             attachments: handle.shared(by_node),
         }
     }
@@ -85,6 +89,7 @@ impl Plugin for NodeVolumeLimits {
     fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         changes_own_claim(pod, event)
             || frees_volumes(event)
+            || event.object::<CSIDriver>().is_some()
             || event.object::<CSINode>().is_some()
             || matches!(event.object::<VolumeAttachment>(), Some((_, None)))
             || matches!(event, ClusterEvent::NodeAdded(_))
@@ -100,9 +105,17 @@ impl Plugin for NodeVolumeLimits {
     }
 
     fn filter(&self, state: &CycleState, _: &PodInfo, node: &NodeInfo) -> Verdict {
-        let Some(drivers) = self
-            .nodes
-            .get(node.name())
+        let installed = self.nodes.get(node.name());
+        for disk in state.require::<HashSet<Disk>>(NAME)? {
+            let driver = self.drivers.as_ref().and_then(|drivers| drivers.get(&disk.driver));
+            if driver.is_some_and(|driver| driver.spec.prevent_pod_scheduling_if_missing)
+                && !installed.as_ref().is_some_and(|node| node.has_driver(&disk.driver))
+            {
+                let message = format!("{} CSI driver is not installed on the node", disk.driver);
+                return Err(Rejection::unschedulable(NAME, message));
+            }
+        }
+        let Some(drivers) = installed
             .filter(|node| node.limits().next().is_some())
         else {
             return Ok(());

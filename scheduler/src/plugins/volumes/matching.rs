@@ -77,13 +77,16 @@ impl Waiting {
         if !self.class.provisions_for(|key| node.labels.get(key)) {
             return Err(BIND_CONFLICT);
         }
-        let Some(capacities) = &self.capacities else {
-            return Ok(());
-        };
-        let mut topologies = capacities.iter().filter_map(|capacity| capacity.node_topology.as_ref());
-        topologies
-            .any(|topology| topology.matches(|key| node.labels.get(key)))
-            .then_some(())
-            .ok_or(NO_SPACE)
+        if self.capacities.is_some() && self.capacity_on(node).is_none() {
+            return Err(NO_SPACE);
+        }
+        Ok(())
+    }
+
+    /// Returns the storage from which a volume would be provisioned on a node.
+    pub fn capacity_on(&self, node: &Node) -> Option<&Arc<CSIStorageCapacity>> {
+        self.capacities.iter().flatten().find(|capacity| {
+            capacity.node_topology.as_ref().is_some_and(|topology| topology.matches(|key| node.labels.get(key)))
+        })
     }
 }

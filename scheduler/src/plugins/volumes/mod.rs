@@ -4,6 +4,7 @@ pub mod binding;
 mod kinds;
 pub mod limits;
 mod matching;
+mod scoring;
 pub mod restrictions;
 pub mod zone;
 
