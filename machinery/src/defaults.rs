@@ -23,7 +23,7 @@ use fields::Object;
 use serde_json::Value;
 use std::sync::LazyLock;
 
-pub use pod_resources::{Amounts, aggregate as aggregate_container_resources};
+pub use pod_resources::{Amounts, aggregate as aggregate_container_resources, apply as apply_pod_resources};
 
 type Defaulter = fn(&mut Object);
 

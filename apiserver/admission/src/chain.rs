@@ -1,15 +1,15 @@
 //! The order of admission: built-in plugins, policies, webhooks, and last the quota.
 use super::dynamic::{Dynamic, Invocations};
 use super::{
-    Operation, Plugin, Request, certificates, device_access, escalation, ingress, limit_ranger, namespace, node,
-    optional, owner_references, pod, pod_resize, pod_security, quota, runtime_class, service_account, signers, storage,
-    toleration_restriction, topology, workers,
+    Operation, Plugin, Request, certificates, claim_status, declared_features, device_access, escalation, ingress,
+    limit_ranger, namespace, node, optional, owner_references, pod, pod_resize, pod_security, quota, runtime_class,
+    service_account, signers, storage, toleration_restriction, topology, workers,
 };
 use keelson_auth::Authorizer;
 use keelson_auth::rbac::Rbac;
 use keelson_kinds::objects::{Caches, Objects};
 use keelson_machinery::status::ApiError;
-use keelson_upstream::{Features, KubernetesVersion};
+use keelson_upstream::{Features, Gate, KubernetesVersion};
 use keelson_webhooks::Dialer;
 use serde_json::Value;
 use std::sync::Arc;
@@ -34,6 +34,7 @@ pub const PLUGINS: &[&str] = &[
     "CertificateSubjectRestriction",
     "DefaultIngressClass",
     "PodTopologyLabels",
+    "NodeDeclaredFeatureValidator",
     "PodResizeValidator",
     "MutatingAdmissionPolicy",
     "MutatingAdmissionWebhook",
@@ -168,6 +169,12 @@ impl Chain {
             Box::new(device_access::AdminAccess(objects.clone())),
             Box::new(escalation::Escalation::new(rbac, authorizer.clone())),
         ];
+        if options.features.has(Gate::DRAResourceClaimGranularStatusAuthorization) {
+            first.push(Box::new(claim_status::ClaimStatusRights(authorizer.clone())));
+        }
+        if options.features.has(Gate::NodeDeclaredFeatures) {
+            first.push(Box::new(declared_features::DeclaredFeatureValidator(objects.clone())));
+        }
         if options.features.version() >= KubernetesVersion::V1_36 {
             first.push(Box::new(pod_resize::ResizeValidator(objects.clone())));
         }
@@ -175,7 +182,7 @@ impl Chain {
             // After the webhooks, so that none of them can forge the requester.
             Box::new(certificates::Requester),
             // It charges only what all others have admitted.
-            Box::new(quota::ResourceQuota::new(objects.clone())),
+            Box::new(quota::ResourceQuota::new(objects.clone(), &options.features)),
         ];
         for plugins in [&mut first, &mut last] {
             plugins.retain(|plugin| is_enabled(options, plugin.name()));

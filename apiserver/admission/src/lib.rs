@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 mod certificates;
 mod chain;
+mod claim_status;
+mod declared_features;
 mod device_access;
 mod dynamic;
 mod escalation;
@@ -77,6 +79,8 @@ pub struct Options {
     pub delete: Option<Box<DeleteOptions>>,
     /// Whether a deletion is part of a deletecollection.
     pub of_collection: bool,
+    /// Whether an update was sent as a patch.
+    pub is_patch: bool,
 }
 
 pub struct Request<'a> {

@@ -46,3 +46,13 @@ impl UserInfo {
         starts.iter().any(|start| self.name.starts_with(start))
     }
 }
+
+impl UserInfo {
+    /// Returns the node that the token of a ServiceAccount is bound to.
+    pub fn associated_node(&self) -> Option<&str> {
+        match self.extra.get("authentication.kubernetes.io/node-name")?.as_slice() {
+            [node] if self.name.starts_with("system:serviceaccount:") => Some(node),
+            _ => None,
+        }
+    }
+}

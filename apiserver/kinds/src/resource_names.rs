@@ -52,7 +52,7 @@ fn is_native(name: &str) -> bool {
 }
 
 /// `example.com/gpu`: whole devices of somebody else's.
-fn is_extended(name: &str) -> bool {
+pub fn is_extended(name: &str) -> bool {
     !is_native(name) && !name.starts_with(REQUESTS) && names::qualified_name(&format!("{REQUESTS}{name}")).is_empty()
 }
 

@@ -1,6 +1,7 @@
 //! ResourceQuotas: copies the limits to the status, where admission enforces them, and keeps the usage there true.
 //!
 //! Admission only ever raises the usage. This controller counts what exists, and lowers it.
+mod devices;
 mod events;
 mod ledger;
 mod watches;
@@ -12,7 +13,7 @@ use events::Events;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{DynamicObject, Informer, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_pods::slim::SlimPod;
-use keelson_quota::{Amounts, Footprint, PODS, Quota, resource_of};
+use keelson_quota::{Amounts, Footprint, PODS, Quota, RESOURCE_CLAIMS, limits_extended_resource, resource_of};
 use ledger::Ledger;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -32,6 +33,8 @@ struct Controller {
     ctx: Context,
     events: Arc<Events>,
     pods: Store<SlimPod>,
+    /// It is `None` while devices do not count as extended resources.
+    device_classes: Option<Store<DynamicObject>>,
     watches: Watches,
     memory: Mutex<HashMap<String, Memory>>,
 }
@@ -79,6 +82,7 @@ pub async fn run(ctx: Context) {
     });
     let controller = Arc::new(Controller {
         ctx: ctx.clone(),
+        device_classes: devices::follow_classes(&ctx, events.clone()).await,
         events,
         pods: pods.store(),
         watches: Watches::new(ctx.clone(), on_object),
@@ -107,7 +111,14 @@ fn read(quota: &DynamicObject) -> Quota {
 /// The resources that a quota's spec limits.
 fn resources(quota: &DynamicObject) -> BTreeSet<&str> {
     let hard = field(quota, "spec")["hard"].as_object().into_iter().flatten();
-    hard.filter_map(|(name, _)| resource_of(name)).collect()
+    hard.flat_map(|(name, _)| {
+        [
+            resource_of(name),
+            limits_extended_resource(name).then_some(RESOURCE_CLAIMS),
+        ]
+    })
+    .flatten()
+    .collect()
 }
 
 impl Count {
@@ -217,6 +228,11 @@ impl Controller {
             return Ok(None);
         };
         let objects = store.list_namespace(namespace).into_iter();
+        if let Some(classes) = self.device_classes.as_ref().filter(|_| resource == RESOURCE_CLAIMS) {
+            return Ok(Some(Box::new(
+                devices::footprints(objects, classes, &self.pods, now).into_iter(),
+            )));
+        }
         Ok(Some(Box::new(
             objects.map(move |object| watches::footprint(resource, &object, now)),
         )))

@@ -17,7 +17,7 @@ use tokio_util::sync::DropGuard;
 /// How long a new informer may delay the status of a quota. Admission refuses what the status has no usage for.
 const SYNC_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The field of a stored object under which [`slim`] keeps what its footprint is computed from.
-const CONTENT: &str = "content";
+pub const CONTENT: &str = "content";
 
 pub type Handler = Arc<dyn Fn(&str, &Event<DynamicObject>) + Send + Sync>;
 
@@ -48,7 +48,10 @@ fn slim(object: &mut DynamicObject, keeps_content: bool) {
         ..ObjectMeta::default()
     };
     if keeps_content {
-        data.insert("metadata".into(), json!({"annotations": metadata.annotations}));
+        data.insert(
+            "metadata".into(),
+            json!({"annotations": metadata.annotations, "ownerReferences": metadata.owner_references}),
+        );
         object.data.insert(CONTENT.into(), data.into());
     }
 }

@@ -19,6 +19,7 @@ static DEVICE: LazyLock<Arc<Decl>> = LazyLock::new(|| {
     let map = |of| sized(Kind::Map(Arc::new(of)), 32);
     let fields = [
         ("driver", sized(Kind::String, 63)),
+        ("allowMultipleAllocations", Decl::new(Kind::Bool)),
         ("attributes", map(map(sized(Kind::Any, 64)))),
         ("capacity", map(map(Decl::new(Kind::Quantity)))),
     ];
@@ -55,6 +56,10 @@ impl Selector {
     pub fn matches(&self, driver: &str, device: &Json) -> Result<bool, Error> {
         let fields = [
             ("driver", Value::String(Text::Borrowed(driver))),
+            (
+                "allowMultipleAllocations",
+                Value::Bool(device["allowMultipleAllocations"] == true),
+            ),
             ("attributes", by_domain(driver, &device["attributes"], attribute)?),
             ("capacity", by_domain(driver, &device["capacity"], capacity)?),
         ];

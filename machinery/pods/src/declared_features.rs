@@ -1,6 +1,6 @@
 //! The features that a node lists in `status.declaredFeatures`, and which of them a pod or an update needs.
 use k8s_openapi::api::core::v1::PodSpec;
-use keelson_machinery::tree::items;
+use keelson_machinery::tree::{items, same};
 use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 
@@ -34,11 +34,13 @@ pub fn needed_to_run(spec: &PodSpec) -> Vec<&'static str> {
 /// Returns what a node must declare to carry out a change of a pod's spec.
 pub fn needed_to_update(old_spec: &Value, new_spec: &Value) -> Vec<&'static str> {
     let mut needed = Vec::new();
-    if old_spec["resources"] != new_spec["resources"] {
+    if !same(&old_spec["resources"], &new_spec["resources"]) {
         needed.push(Gate::InPlacePodLevelResourcesVerticalScaling.name());
     }
-    let mut pairs = items(&old_spec["initContainers"]).iter().zip(items(&new_spec["initContainers"]));
-    if pairs.any(|(old, new)| old["restartPolicy"] != "Always" && old["resources"] != new["resources"]) {
+    let mut pairs = items(&old_spec["initContainers"])
+        .iter()
+        .zip(items(&new_spec["initContainers"]));
+    if pairs.any(|(old, new)| old["restartPolicy"] != "Always" && !same(&old["resources"], &new["resources"])) {
         needed.push(Gate::InPlacePodVerticalScalingInitContainers.name());
     }
     needed

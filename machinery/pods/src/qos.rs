@@ -1,6 +1,7 @@
 //! Quality-of-service classes.
 use crate::view::{List, PodView, Requirements};
 use keelson_machinery::quantity::Quantity;
+use keelson_upstream::{Features, Gate};
 
 /// A pod's quality-of-service class. Only CPU and memory decide it, and an amount of zero counts as absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,26 @@ impl Qos {
         if let Some(resources) = pod.pod_level() {
             return classify(resources);
         }
+        Qos::from_containers(pod)
+    }
+
+    /// Returns the class that a server with these features gives to a new pod.
+    pub fn for_new_pod(pod: &impl PodView, features: &Features) -> Qos {
+        let is_empty = |resources: Requirements| {
+            resources
+                .requests
+                .amounts()
+                .chain(resources.limits.amounts())
+                .next()
+                .is_none()
+        };
+        if features.has(Gate::PodLevelResourcesFixKubeletQOSClass) && pod.pod_level().is_some_and(is_empty) {
+            return Qos::from_containers(pod);
+        }
+        Qos::from_spec(pod)
+    }
+
+    fn from_containers(pod: &impl PodView) -> Qos {
         let classes = pod.containers().map(|c| classify(c.resources));
         classes
             .reduce(|a, b| if a == b { a } else { Qos::Burstable })

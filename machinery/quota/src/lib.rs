@@ -7,6 +7,7 @@
 //! *resource* here is an API resource with its group (`pods`, `deployments.apps`), and a *name* is a key of `spec.hard`;
 //! [`resource_of`] maps the one to the other.
 mod amounts;
+mod devices;
 mod footprint;
 mod names;
 mod pod;
@@ -16,6 +17,7 @@ mod scope;
 mod tests;
 
 pub use amounts::Amounts;
+pub use devices::{ClaimOwner, limits_extended_resource};
 pub use footprint::Footprint;
-pub use names::{CLAIMS, PODS, is_only_counted, resource_of};
+pub use names::{CLAIMS, PODS, RESOURCE_CLAIMS, is_only_counted, resource_of};
 pub use quota::{Quota, Request};

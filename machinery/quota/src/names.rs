@@ -5,7 +5,8 @@ pub const PODS: &str = "pods";
 /// The resource of PersistentVolumeClaims.
 pub const CLAIMS: &str = "persistentvolumeclaims";
 pub(crate) const SERVICES: &str = "services";
-pub(crate) const RESOURCE_CLAIMS: &str = "resourceclaims.resource.k8s.io";
+/// The resource of ResourceClaims.
+pub const RESOURCE_CLAIMS: &str = "resourceclaims.resource.k8s.io";
 
 /// Resources that are counted under their own name as well as under `count/`.
 pub(crate) const COUNTED_BY_NAME: [&str; 6] = [
@@ -56,7 +57,8 @@ pub(crate) fn is_standard(name: &str) -> bool {
 }
 
 pub(crate) fn is_extended(name: &str) -> bool {
-    name.starts_with("deviceclass.resource.kubernetes.io/") || (name.contains('/') && !name.contains("kubernetes.io/"))
+    name.starts_with(keelson_pods::device_resources::CLASS_PREFIX)
+        || (name.contains('/') && !name.contains("kubernetes.io/"))
 }
 
 /// Whether all objects of the resource have the same footprint, so that their content does not matter.

@@ -20,7 +20,8 @@ pub struct Quota {
 #[derive(Debug)]
 pub struct Request {
     resource: String,
-    new: Footprint,
+    /// The footprint after the write.
+    pub new: Footprint,
     old: Option<Footprint>,
     unstated: Unstated,
     /// Whether the write reports what has happened already, so that it is charged even beyond the limit.

@@ -1,6 +1,6 @@
 //! Pods, their templates, containers, probes and volumes (upstream: pkg/apis/core/v1/defaults.go).
 use super::fields::{Object, absent, empty, items_mut, object_mut, text};
-use super::{Defaulter, image, pod_resources};
+use super::{Defaulter, image};
 use serde_json::{Map, Value, json};
 
 /// `0644`
@@ -35,7 +35,6 @@ fn pod(o: &mut Object) {
             }
         }
     }
-    pod_resources::apply(spec);
     absent(spec, "enableServiceLinks", true);
     if spec.get("hostNetwork") == Some(&Value::Bool(true)) {
         for list in ["containers", "initContainers"] {

@@ -1,6 +1,7 @@
 //! Requests and limits of a whole Pod (KEP-2837; upstream: `defaultHugePagePodLimits`, `defaultPodRequests`).
 use super::fields::{Object, items, object, object_mut, text};
 use crate::quantity::{Format, Quantity};
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -78,8 +79,12 @@ fn put(resources: &mut Object, what: &str, found: Vec<(String, Value)>) {
     }
 }
 
-/// Only where the Pod itself has resources.
-pub(super) fn apply(spec: &mut Object) {
+/// Completes the resources of a pod that states some as a whole.
+pub fn apply(pod: &mut Value, features: &Features) {
+    let Some(Value::Object(spec)) = pod.get_mut("spec") else {
+        return;
+    };
+    let derives_limits = features.has(Gate::PodLevelResourcesFixDefaulting);
     let Some(resources) = object(spec, "resources") else {
         return;
     };
@@ -102,7 +107,7 @@ pub(super) fn apply(spec: &mut Object) {
         return;
     };
     put(resources, "limits", limits);
-    if is_empty(resources, "limits") {
+    if is_empty(resources, "limits") && !derives_limits {
         return;
     }
     put(resources, "requests", requests);
@@ -112,4 +117,27 @@ pub(super) fn apply(spec: &mut Object) {
         "requests",
         limits.into_iter().filter(|(n, _)| is_supported(n)).collect(),
     );
+    if derives_limits {
+        let limits = derived_limits(spec).into_iter().map(as_value).collect();
+        if let Some(resources) = object_mut(spec, "resources") {
+            put(resources, "limits", limits);
+        }
+    }
+}
+
+/// Returns a limit for each resource that the pod requests and all of its containers limit.
+fn derived_limits(spec: &Object) -> Amounts {
+    let mut limits = read(spec, "requests");
+    limits.retain(|name, _| is_supported(name));
+    for container in ["containers", "initContainers", "ephemeralContainers"]
+        .into_iter()
+        .flat_map(|list| items(spec, list))
+    {
+        let own = read(container, "limits");
+        limits.retain(|name, _| own.contains_key(name));
+    }
+    let mut sums = aggregate(spec, "limits");
+    sums.retain(|name, _| limits.contains_key(name));
+    raise(&mut sums, limits);
+    sums
 }

@@ -34,7 +34,13 @@ pub(super) fn of_node(node: &Node) -> u64 {
     for taint in &node.taints {
         (&taint.key, &taint.value, &taint.effect).hash(&mut share);
     }
-    (node.unschedulable, &node.allocatable, &node.images, &node.declared_features).hash(&mut share);
+    (
+        node.unschedulable,
+        &node.allocatable,
+        &node.images,
+        &node.declared_features,
+    )
+        .hash(&mut share);
     share.finish()
 }
 

@@ -8,13 +8,13 @@ mod strict;
 #[cfg(test)]
 mod tests;
 
-use keelson_upstream::Features;
 use crate::framework::Extender;
 use crate::{Error, extender};
 pub use choice::PluginChoice;
 use choice::PluginSet;
 use election::Election;
 use keelson_machinery::status::FieldError;
+use keelson_upstream::Features;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -148,7 +148,11 @@ fn profile(
 
 impl Config {
     pub fn default_for(scheduler_name: &str, features: &Features) -> Result<Self, Error> {
-        Self::from_value(json!({"apiVersion": API_VERSION, "kind": KIND}), scheduler_name, features)
+        Self::from_value(
+            json!({"apiVersion": API_VERSION, "kind": KIND}),
+            scheduler_name,
+            features,
+        )
     }
 
     /// Reads the file, or gives the defaults without one.
@@ -162,7 +166,11 @@ impl Config {
 
     pub fn parse(text: &str, scheduler_name: &str, features: &Features) -> Result<Self, Error> {
         let value = keelson_yaml::parse(text.as_bytes());
-        Self::from_value(value.map_err(|e| Error::Config(e.to_string()))?, scheduler_name, features)
+        Self::from_value(
+            value.map_err(|e| Error::Config(e.to_string()))?,
+            scheduler_name,
+            features,
+        )
     }
 
     fn from_value(mut value: Value, scheduler_name: &str, features: &Features) -> Result<Self, Error> {

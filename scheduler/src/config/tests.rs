@@ -162,5 +162,12 @@ fn plugins_and_their_arguments_are_checked() {
         let error = parse(&format!("profiles: [{{{profile}}}]")).err().unwrap().to_string();
         assert!(error.contains(complaint), "{profile}: {error}");
     }
-    assert!(Config::parse(&format!("\u{feff}{}", HEAD.replace('\n', "\r\n")), "x", &Features::default()).is_ok());
+    assert!(
+        Config::parse(
+            &format!("\u{feff}{}", HEAD.replace('\n', "\r\n")),
+            "x",
+            &Features::default()
+        )
+        .is_ok()
+    );
 }

@@ -65,7 +65,12 @@ impl NodeDecoder {
             taints: spec.taints.unwrap_or_default(),
             unschedulable: spec.unschedulable == Some(true),
             allocatable: Resources::from_list(&allocatable),
-            declared_features: status.declared_features.iter().flatten().map(|name| self.strings.text(name)).collect(),
+            declared_features: status
+                .declared_features
+                .iter()
+                .flatten()
+                .map(|name| self.strings.text(name))
+                .collect(),
             images: images.into_iter().collect(),
             json: self.keeps_json.then(|| json.into()),
         };

@@ -112,10 +112,15 @@ impl PodDecoder {
             (spec.node_selector, spec.tolerations, spec.topology_spread_constraints) = (None, None, None);
         } else {
             // The claim for an extended resource names its container.
-            let has_extended_resource = |container: &wire::Container| container.resources.is_some_and(|json| json.get().contains('/'));
-            containers.filter(|container| !has_extended_resource(container)).for_each(|container| container.name = None);
+            let has_extended_resource =
+                |container: &wire::Container| container.resources.is_some_and(|json| json.get().contains('/'));
+            containers
+                .filter(|container| !has_extended_resource(container))
+                .for_each(|container| container.name = None);
         }
-        spec.volumes.get_or_insert_default().retain(|json| !bound && json.get().contains("\"reference\""));
+        spec.volumes
+            .get_or_insert_default()
+            .retain(|json| !bound && json.get().contains("\"reference\""));
         self.buffer.clear();
         serde_json::to_writer(&mut self.buffer, pod)?;
         let id = digest_of(&self.buffer);

@@ -192,7 +192,13 @@ impl PodClass {
         };
         let mut images: Vec<_> = containers.filter_map(|container| container.image).map(tagged).collect();
         let container_image_count = images.len();
-        images.extend(spec.volumes.into_iter().flatten().filter_map(|volume| volume.image?.reference).map(tagged));
+        images.extend(
+            spec.volumes
+                .into_iter()
+                .flatten()
+                .filter_map(|volume| volume.image?.reference)
+                .map(tagged),
+        );
         let owner = pod.metadata.owner_references.into_iter().flatten().next();
         let node_labels = spec.node_selector.into_iter().flatten().collect();
         let scheduler_name = spec.scheduler_name.filter(|name| !name.is_empty());
@@ -224,7 +230,10 @@ impl PodClass {
                 kind: o.kind,
                 name: o.name,
             }),
-            images, container_image_count, extended_requests, needed_features,
+            images,
+            container_image_count,
+            extended_requests,
+            needed_features,
         }
     }
 

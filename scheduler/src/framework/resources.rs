@@ -116,9 +116,14 @@ pub fn extended_requests(spec: &PodSpec) -> Vec<ExtendedRequest> {
     let init_containers = spec.init_containers.as_deref().unwrap_or_default();
     let mut found = Vec::new();
     for (container_index, container) in init_containers.iter().chain(&spec.containers).enumerate() {
-        let requests = container.resources.iter().flat_map(|resources| resources.requests.iter().flatten());
+        let requests = container
+            .resources
+            .iter()
+            .flat_map(|resources| resources.requests.iter().flatten());
         for (resource_index, (resource, quantity)) in requests.enumerate() {
-            if resource.contains('/') && let count @ 1.. = parse(quantity).value() {
+            if resource.contains('/')
+                && let count @ 1.. = parse(quantity).value()
+            {
                 found.push(ExtendedRequest {
                     resource: resource.clone(),
                     count,

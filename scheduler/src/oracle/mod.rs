@@ -8,9 +8,9 @@ mod clusters;
 mod dice;
 mod newest;
 
-use keelson_upstream::{Features, KubernetesVersion};
 use crate::framework::Code;
 use crate::offline::Simulator;
+use keelson_upstream::{Features, KubernetesVersion};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -79,7 +79,11 @@ fn generate(seed: u64, version: KubernetesVersion) -> Value {
 }
 
 fn answers_path(version: KubernetesVersion) -> String {
-    let suffix = if version == KubernetesVersion::NEWEST { "-newest" } else { "" };
+    let suffix = if version == KubernetesVersion::NEWEST {
+        "-newest"
+    } else {
+        ""
+    };
     format!("{}/src/oracle/answers{suffix}.txt", env!("CARGO_MANIFEST_DIR"))
 }
 

@@ -13,7 +13,11 @@ pub fn extend(seed: u64, case: &mut Value) {
     let pod = &mut case["pod"]["spec"];
     pod["containers"][0]["restartPolicyRules"] = dice.some(5, 1, |_| json!({"action": "RestartAllContainers"}));
     if pod["volumes"].is_null() {
-        pod["volumes"] = dice.some(10, 1, |_| json!({"name": "data", "image": {"reference": dice.word("web db:1")}}));
+        pod["volumes"] = dice.some(
+            10,
+            1,
+            |_| json!({"name": "data", "image": {"reference": dice.word("web db:1")}}),
+        );
     }
     for node in each(&mut case["nodes"]) {
         node["status"]["declaredFeatures"] = dice.some(70, 1, |_| json!("RestartAllContainersOnContainerExits"));
@@ -52,7 +56,9 @@ fn add_shares(dice: &Dice, case: &mut Value) {
     let memory = || json!({"memory": dice.word("1Gi 1500Mi 3Gi 5Gi")});
     for claim in each(&mut case["resourceclaims"]) {
         let uid = claim["metadata"]["uid"].clone();
-        if let Some(result) = claim.pointer_mut("/status/allocation/devices/results/0") && is_shared(&result["device"]) {
+        if let Some(result) = claim.pointer_mut("/status/allocation/devices/results/0")
+            && is_shared(&result["device"])
+        {
             result["shareID"] = uid;
             result["consumedCapacity"] = memory();
         }
@@ -79,7 +85,8 @@ fn add_partitions(dice: &Dice, case: &mut Value) {
         slice["spec"]["perDeviceNodeSelection"] = has_own_nodes.then_some(true).into();
         for device in each(&mut slice["spec"]["devices"]) {
             let set = if dice.chance(1) { "unknown" } else { "chip" };
-            device["consumesCounters"] = dice.some(80, 1, |_| json!({"counterSet": set, "counters": counters("1 2 3")}));
+            device["consumesCounters"] =
+                dice.some(80, 1, |_| json!({"counterSet": set, "counters": counters("1 2 3")}));
             if has_own_nodes {
                 device["nodeSelector"] = json!({"nodeSelectorTerms": [zone_term(dice)]});
             }

@@ -1,8 +1,8 @@
 //! Prefers nodes whose resources would be used to the same degree.
-use keelson_upstream::KubernetesVersion;
 use super::devices::DeviceResources;
 use crate::config::args::Args;
 use crate::framework::{Cluster, CycleState, Feasible, Handle, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo};
+use keelson_upstream::KubernetesVersion;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
@@ -61,15 +61,15 @@ impl Plugin for BalancedAllocation {
 
 /// Returns a score that is the higher, the closer the used fractions of the resources are to each other.
 fn balance(fractions: &[f64]) -> i64 {
-        // The standard deviation of two values is half their distance, written so that no rounding of squares gets in.
-        let deviation = match fractions {
-            [] | [_] => 0.0,
-            [a, b] => (a - b).abs() / 2.0,
-            all => {
-                let n = all.len() as f64;
-                let mean = all.iter().sum::<f64>() / n;
-                (all.iter().map(|f| (f - mean) * (f - mean)).sum::<f64>() / n).sqrt()
-            }
-        };
-        ((1.0 - deviation) * NODE_SCORE_MAX as f64) as i64
+    // The standard deviation of two values is half their distance, written so that no rounding of squares gets in.
+    let deviation = match fractions {
+        [] | [_] => 0.0,
+        [a, b] => (a - b).abs() / 2.0,
+        all => {
+            let n = all.len() as f64;
+            let mean = all.iter().sum::<f64>() / n;
+            (all.iter().map(|f| (f - mean) * (f - mean)).sum::<f64>() / n).sqrt()
+        }
+    };
+    ((1.0 - deviation) * NODE_SCORE_MAX as f64) as i64
 }

@@ -1,6 +1,9 @@
 //! NodeDeclaredFeatures: a pod runs only on a node that declares the features which the pod needs.
 use crate::config::args::Args;
-use crate::framework::{Candidates, Cluster, ClusterEvent, CycleState, Handle, Locality, Node, NodeInfo, Plugin, PodInfo, Rejection, Verdict};
+use crate::framework::{
+    Candidates, Cluster, ClusterEvent, CycleState, Handle, Locality, Node, NodeInfo, Plugin, PodInfo, Rejection,
+    Verdict,
+};
 use keelson_upstream::Gate;
 use std::sync::Arc;
 
@@ -11,7 +14,9 @@ struct NodeDeclaredFeatures {
 }
 
 pub fn build(_: &Args, handle: &Handle) -> Arc<dyn Plugin> {
-    Arc::new(NodeDeclaredFeatures { is_enabled: handle.features.has(Gate::NodeDeclaredFeatures) })
+    Arc::new(NodeDeclaredFeatures {
+        is_enabled: handle.features.has(Gate::NodeDeclaredFeatures),
+    })
 }
 
 fn allows(pod: &PodInfo, node: &Node) -> bool {
@@ -29,12 +34,19 @@ impl Plugin for NodeDeclaredFeatures {
     }
 
     fn pre_filter(&self, _: &mut CycleState, pod: &PodInfo, _: &Cluster) -> Result<Candidates, Rejection> {
-        Ok(if pod.class.needed_features.is_empty() { Candidates::Skip } else { Candidates::All })
+        Ok(if pod.class.needed_features.is_empty() {
+            Candidates::Skip
+        } else {
+            Candidates::All
+        })
     }
 
     fn filter(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
         if self.is_enabled && !allows(pod, &node.node) {
-            return Err(Rejection::unresolvable(NAME, "node(s) didn't match Pod's required features"));
+            return Err(Rejection::unresolvable(
+                NAME,
+                "node(s) didn't match Pod's required features",
+            ));
         }
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! Prefers nodes that already have the pod's images.
-use std::sync::Arc;
-use keelson_upstream::KubernetesVersion;
 use crate::config::args::Args;
-use crate::framework::{Cluster, CycleState, Digest, Feasible, Handle, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo};
+use crate::framework::{
+    Cluster, CycleState, Digest, Feasible, Handle, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo,
+};
+use keelson_upstream::KubernetesVersion;
 use std::hash::Hash;
+use std::sync::Arc;
 
 pub const NAME: &str = "ImageLocality";
 /// Less than this is pulled so fast that it does not count.
@@ -15,7 +17,9 @@ struct ImageLocality {
 }
 
 pub fn build(_: &Args, handle: &Handle) -> Arc<dyn Plugin> {
-    Arc::new(ImageLocality { counts_image_volumes: handle.features.version() >= KubernetesVersion::V1_36 })
+    Arc::new(ImageLocality {
+        counts_image_volumes: handle.features.version() >= KubernetesVersion::V1_36,
+    })
 }
 
 /// The size of each of the pod's images, scaled by the share of nodes that have it. Without the scaling, all replicas
@@ -46,8 +50,16 @@ impl Plugin for ImageLocality {
     }
 
     fn score(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
-        let image_count = if self.counts_image_volumes { pod.class.images.len() } else { pod.class.container_image_count };
-        let sizes = pod.class.images.iter().take(image_count)
+        let image_count = if self.counts_image_volumes {
+            pod.class.images.len()
+        } else {
+            pod.class.container_image_count
+        };
+        let sizes = pod
+            .class
+            .images
+            .iter()
+            .take(image_count)
             .zip(state.read::<Sizes>().into_iter().flat_map(|s| &s.0));
         let bytes = sizes
             .filter(|(image, size)| **size != 0 && has(node, image))

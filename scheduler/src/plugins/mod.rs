@@ -110,7 +110,12 @@ pub const REGISTRY: &[Row] = &[
     ),
     row(image_locality::NAME, 1, &[Score], image_locality::build),
     row(default_binder::NAME, 0, &[Bind], default_binder::build),
-    row(declared_features::NAME, 0, &[PreFilter, Filter], declared_features::build),
+    row(
+        declared_features::NAME,
+        0,
+        &[PreFilter, Filter],
+        declared_features::build,
+    ),
 ];
 
 /// Whether a resource is one that few pods ask for: those that do not are not scored by it.

@@ -16,7 +16,10 @@ struct NodeResourcesFit {
 }
 
 pub fn build(args: &Args, handle: &Handle) -> Arc<dyn Plugin> {
-    Arc::new(NodeResourcesFit { args: args.fit.clone(), extended_resources: ExtendedResources::shared(handle) })
+    Arc::new(NodeResourcesFit {
+        args: args.fit.clone(),
+        extended_resources: ExtendedResources::shared(handle),
+    })
 }
 
 impl NodeResourcesFit {
@@ -29,7 +32,14 @@ impl NodeResourcesFit {
     }
 
     /// `is_device` says which resources DynamicResources checks instead.
-    fn fits(&self, pod: &PodInfo, node: &Node, pods: usize, used: &Resources, is_device: impl Fn(&str) -> bool) -> Verdict {
+    fn fits(
+        &self,
+        pod: &PodInfo,
+        node: &Node,
+        pods: usize,
+        used: &Resources,
+        is_device: impl Fn(&str) -> bool,
+    ) -> Verdict {
         let (want, have) = (&pod.class.requests, &node.allocatable);
         let (mut code, mut reasons) = (Code::Unschedulable, SmallVec::new());
         let mut lacks = |want: i64, have: i64, used: i64| {
@@ -98,7 +108,11 @@ impl Plugin for NodeResourcesFit {
     }
 
     fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
-        let is_device = |name: &str| self.extended_resources.iter().any(|resources| resources.class_name(name).is_some());
+        let is_device = |name: &str| {
+            self.extended_resources
+                .iter()
+                .any(|resources| resources.class_name(name).is_some())
+        };
         let fits_empty = |node| self.fits(pod, node, 0, &Resources::default(), is_device).is_ok();
         match event {
             ClusterEvent::NodeAdded(node) => fits_empty(node),
@@ -111,7 +125,9 @@ impl Plugin for NodeResourcesFit {
     }
 
     fn filter(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
-        self.fits(pod, &node.node, node.pods.len(), &node.requested, |name| DeviceResources::provides(state, name, &node.node))
+        self.fits(pod, &node.node, node.pods.len(), &node.requested, |name| {
+            DeviceResources::provides(state, name, &node.node)
+        })
     }
 
     fn locality(&self) -> Locality {

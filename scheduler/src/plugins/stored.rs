@@ -65,7 +65,10 @@ impl Meta {
 
     /// Returns the uid of the object's controller.
     pub fn controller_uid(&self) -> Option<&str> {
-        self.owner_references.iter().find(|owner| owner.controller).map(|owner| owner.uid.as_str())
+        self.owner_references
+            .iter()
+            .find(|owner| owner.controller)
+            .map(|owner| owner.uid.as_str())
     }
 
     /// Fails unless the pod controls this object, which is a `kind`.
@@ -176,7 +179,11 @@ impl Writer {
     /// Sends a request. A patch is a strategic merge patch. `None` is a conflict.
     async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Option<Vec<u8>>, String> {
         let client = self.0.as_ref().ok_or("an offline evaluation cannot write")?;
-        let content_type = if method == Method::PATCH { "application/strategic-merge-patch+json" } else { "application/json" };
+        let content_type = if method == Method::PATCH {
+            "application/strategic-merge-patch+json"
+        } else {
+            "application/json"
+        };
         let body = body.map(|body| body.to_string().into_bytes());
         let answer = client.exchange(method, path, content_type, "application/json", body);
         match tokio::time::timeout(REQUEST_TIMEOUT, answer)
@@ -191,7 +198,9 @@ impl Writer {
 
     /// Sends a write that is not repeated after a conflict, and returns the response.
     pub async fn write(&self, method: Method, path: &str, body: Value) -> Result<Vec<u8>, String> {
-        self.send(method, path, Some(body)).await?.ok_or_else(|| format!("{path} has changed in the meantime"))
+        self.send(method, path, Some(body))
+            .await?
+            .ok_or_else(|| format!("{path} has changed in the meantime"))
     }
 
     /// Reads any object.

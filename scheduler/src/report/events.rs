@@ -60,7 +60,11 @@ impl Event {
     /// Returns the event of a pod whose binding waits for the conditions of its devices.
     pub fn waits_for_devices(pod: &PodInfo, node: &str) -> Self {
         let note = format!("waiting for binding conditions for device on node {node}");
-        Self::new(&Arc::new(pod.clone()), ["Normal", "BindingConditionsPending", "Scheduling"], note)
+        Self::new(
+            &Arc::new(pod.clone()),
+            ["Normal", "BindingConditionsPending", "Scheduling"],
+            note,
+        )
     }
 
     pub(super) fn failed(pod: &Arc<PodInfo>, message: &str) -> Self {

@@ -51,7 +51,8 @@ impl Scheduler {
     fn put_node(&mut self, new: Arc<Node>) {
         let differs = |old: &Node| {
             (&old.labels, &old.taints, old.unschedulable, &old.allocatable)
-                != (&new.labels, &new.taints, new.unschedulable, &new.allocatable) || old.declared_features != new.declared_features
+                != (&new.labels, &new.taints, new.unschedulable, &new.allocatable)
+                || old.declared_features != new.declared_features
         };
         match self.cluster.put_node(new.clone()) {
             None => self.tell(ClusterEvent::NodeAdded(new)),

@@ -14,10 +14,10 @@ const ADDRESSES_MAX: usize = 16;
 const INTERFACE_BYTES_MAX: usize = 256;
 const HARDWARE_ADDRESS_BYTES_MAX: usize = 128;
 
-type DeviceId = [String; 3];
+type DeviceId = [String; 4];
 
 fn id(device: &Value) -> DeviceId {
-    ["driver", "pool", "device"].map(|key| text(&device[key]).to_owned())
+    ["driver", "pool", "device", "shareID"].map(|key| text(&device[key]).to_owned())
 }
 
 fn allocated(claim: &Value) -> HashSet<DeviceId> {
@@ -78,6 +78,7 @@ fn new_allocation(allocation: &Field, requests: &Value, errors: &mut Errors) {
     list(&devices.at("results"), ITEMS_MAX, errors, &|result, errors| {
         request_name(&result.at("request"), requests, errors);
         device_name(result, errors);
+        super::binding_conditions(result, errors);
         if result.has_gate(Gate::DRADeviceTaints) {
             super::taints::tolerations(&result.at("tolerations"), errors);
         }
@@ -97,6 +98,12 @@ fn device_name(device: &Field, errors: &mut Errors) {
     names::csi_driver(&device.at("driver"), errors);
     pool_name(&device.at("pool"), errors);
     label(&device.at("device"), errors);
+    let share = device.at("shareID");
+    if share.is_set() && !uuid::Uuid::try_parse(share.text()).is_ok_and(|uuid| uuid.to_string() == share.text()) {
+        let why = "uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase \
+            hexadecimal characters";
+        share.invalid(why, errors);
+    }
 }
 
 fn device_state(device: &Field, errors: &mut Errors) {

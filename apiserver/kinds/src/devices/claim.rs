@@ -3,6 +3,7 @@ use super::{ITEMS_MAX, allocation, configuration, label, list, qualified_name, s
 use crate::field::{Errors, Field};
 use crate::{Context, Strategy, claims, names, standard};
 use keelson_machinery::tree::items;
+use keelson_upstream::Gate;
 use serde_json::Value;
 
 const ALTERNATIVES_MAX: usize = 8;
@@ -53,10 +54,14 @@ fn claim(spec: &Field, errors: &mut Errors) {
     set(&requests, "name", ITEMS_MAX, errors, &request);
     list(&devices.at("constraints"), ITEMS_MAX, errors, &|constraint, errors| {
         request_names(constraint, requests.value, errors);
-        let attribute = constraint.at("matchAttribute");
-        if !attribute.is_set() {
-            return attribute.required("", errors);
-        }
+        let attributes = ["matchAttribute", "distinctAttribute"].map(|name| constraint.at(name));
+        let Some(attribute) = attributes.into_iter().find(Field::is_set) else {
+            if constraint.has_gate(Gate::DRAConsumableCapacity) {
+                let why = r#"exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set"#;
+                return constraint.required(why, errors);
+            }
+            return constraint.at("matchAttribute").required("", errors);
+        };
         qualified_name(attribute.text(), &attribute, errors);
         if !attribute.text().contains('/') {
             let why = "a fully qualified name must be a domain and a name separated by a slash";

@@ -10,6 +10,10 @@ impl Strategy for DeviceClass {
         let spec = root.at("spec");
         selectors(&spec.at("selectors"), errors);
         list(&spec.at("config"), ITEMS_MAX, errors, &configuration);
+        let resource = spec.at("extendedResourceName");
+        if resource.is_set() && !crate::resource_names::is_extended(resource.text()) {
+            resource.invalid("must be a valid extended resource name", errors);
+        }
     }
     fn returns_deleted(&self) -> bool {
         true

@@ -1,7 +1,9 @@
 //! The kinds of dynamic resource allocation, and the rules that they share (upstream: pkg/apis/resource/validation).
 mod allocation;
+mod capacity;
 mod claim;
 mod class;
+mod counters;
 mod slice;
 mod taints;
 
@@ -20,6 +22,7 @@ use std::collections::HashSet;
 const ITEMS_MAX: usize = 32;
 /// Of an expression, and of a driver's own JSON.
 const TEXT_BYTES_MAX: usize = 10 * 1024;
+const BINDING_CONDITIONS_MAX: usize = 4;
 const IDENTIFIER_BYTES_MAX: usize = 32;
 const BAD_IDENTIFIER: &str = "a valid C identifier must start with alphabetic character or '_', followed by a string \
     of alphanumeric characters or '_' (e.g. 'my_name',  or 'MY_NAME',  or 'MyName', regex used for validation is \
@@ -124,5 +127,31 @@ fn qualified_name(name: &str, field: &Field, errors: &mut Errors) {
     }
     if !id.starts_with(|c: char| !c.is_ascii_digit()) || !id.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
         field.invalid_as(&id.into(), BAD_IDENTIFIER, errors);
+    }
+}
+
+/// Checks the conditions that a binding waits for, in a device or in its allocation.
+fn binding_conditions(device: &Field, errors: &mut Errors) {
+    const NAMES: [&str; 2] = ["bindingConditions", "bindingFailureConditions"];
+    let [awaited, failures] = NAMES.map(|name| device.at(name));
+    for conditions in [&awaited, &failures] {
+        set(conditions, "", BINDING_CONDITIONS_MAX, errors, &crate::meta::label_key);
+    }
+    let awaited_names: HashSet<_> = awaited.items().map(|condition| condition.text()).collect();
+    for failure in failures
+        .items()
+        .filter(|failure| awaited_names.contains(failure.text()))
+    {
+        failure.invalid(
+            "bindingFailureConditions must not overlap with bindingConditions",
+            errors,
+        );
+    }
+    for [missing, given] in [NAMES, [NAMES[1], NAMES[0]]] {
+        if device.at(missing).len() == 0 && device.at(given).len() > 0 {
+            device
+                .at(missing)
+                .invalid_as(&Value::Null, &format!("{missing} are required to use {given}"), errors);
+        }
     }
 }

@@ -1,5 +1,5 @@
 //! ResourceSlices: the devices that a driver publishes.
-use super::{ITEMS_MAX, label, pool_name, qualified_name, set};
+use super::{ITEMS_MAX, binding_conditions, counters, label, pool_name, qualified_name, set};
 use crate::field::{Errors, Field};
 use crate::{Context, Strategy, names, pod};
 use keelson_machinery::tree;
@@ -20,9 +20,24 @@ impl Strategy for ResourceSlice {
         names::csi_driver(&spec.at("driver"), e);
         pool(&spec.at("pool"), e);
         nodes(&spec, e);
-        let has_taints = spec.at("devices").items().any(|device| device.at("taints").len() > 0);
-        let devices_max = if has_taints { DEVICES_MAX / 2 } else { DEVICES_MAX };
-        set(&spec.at("devices"), "name", devices_max, e, &device);
+        let devices = spec.at("devices");
+        if devices.is_set() && spec.at("sharedCounters").is_set() {
+            spec.invalid_as(&"".into(), "only one of `sharedCounters` or `devices` is allowed", e);
+        }
+        let has_large_devices = devices
+            .items()
+            .any(|device| device.at("taints").len() + device.at("consumesCounters").len() > 0);
+        let devices_max = if has_large_devices {
+            DEVICES_MAX / 2
+        } else {
+            DEVICES_MAX
+        };
+        set(&devices, "name", devices_max, e, &|item, errors| {
+            device(item, errors);
+            nodes_of_device(item, spec.at("perDeviceNodeSelection").is_true(), errors);
+            binding_conditions(item, errors);
+        });
+        counters::shared(&spec.at("sharedCounters"), e);
     }
     fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         self.validate(c, root, e);
@@ -38,7 +53,7 @@ impl Strategy for ResourceSlice {
         }))
     }
     fn selectable_fields(&self) -> &'static [&'static str] {
-        &["spec.nodeName", "spec.driver"]
+        &["spec.nodeName", "spec.driver", "spec.pool.name"]
     }
     fn indexed_field(&self) -> Option<&'static str> {
         Some("spec.nodeName")
@@ -57,34 +72,62 @@ fn pool(pool: &Field, errors: &mut Errors) {
     generation.at_least(0, "must be greater than or equal to zero", errors);
 }
 
-/// Which nodes reach the devices.
-fn nodes(spec: &Field, errors: &mut Errors) {
-    let [name, selector, all] = ["nodeName", "nodeSelector", "allNodes"].map(|key| spec.at(key));
+/// Checks the fields with which a slice or a device selects nodes, and returns the names of those that are set.
+fn node_fields(owner: &Field, is_slice: bool, errors: &mut Errors) -> Vec<String> {
     let mut given = Vec::new();
+    let name = owner.at("nodeName");
     if !name.text().is_empty() {
-        given.push("`nodeName`");
+        given.push("nodeName");
         name.valid(names::dns_subdomain, errors);
-    } else if name.is_set() {
+    } else if name.is_set() && is_slice {
         name.invalid("must be either unset or set to a non-empty string", errors);
+    } else if name.is_set() {
+        name.invalid("must not be empty", errors);
     }
+    let selector = owner.at("nodeSelector");
     if selector.is_set() {
-        given.push("`nodeSelector`");
+        given.push("nodeSelector");
         pod::affinity::node_selector(&selector, errors);
         let terms = selector.at("nodeSelectorTerms");
-        if terms.len() != 1 {
+        if is_slice && terms.len() != 1 {
             terms.invalid("must have exactly one node selector term", errors);
         }
     }
-    if all.is_true() {
-        given.push("`allNodes`");
-    } else if all.is_set() {
-        all.invalid("must be either unset or set to true", errors);
+    for flag in ["allNodes", "perDeviceNodeSelection"] {
+        if owner.at(flag).is_true() {
+            given.push(flag);
+        } else if owner.at(flag).is_set() {
+            owner.at(flag).invalid("must be either unset or set to true", errors);
+        }
     }
+    given.into_iter().map(|name| format!("`{name}`")).collect()
+}
+
+fn nodes(spec: &Field, errors: &mut Errors) {
+    let given = node_fields(spec, true, errors);
     if given.is_empty() {
         spec.required(ONE_PLACE, errors);
     } else if given.len() > 1 {
         let why = format!("{ONE_PLACE}, but multiple fields are set");
         spec.invalid_as(&format!("{{{}}}", given.join(", ")).into(), &why, errors);
+    }
+}
+
+fn nodes_of_device(device: &Field, selects_own_nodes: bool, errors: &mut Errors) {
+    const CONDITION: &str = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec";
+    if selects_own_nodes {
+        let why = format!("exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when {CONDITION}");
+        match node_fields(device, false, errors).as_slice() {
+            [] => device.required(&why, errors),
+            [_] => {}
+            given => device.invalid_as(&format!("{{{}}}", given.join(", ")).into(), &why, errors),
+        }
+    } else if ["nodeName", "nodeSelector", "allNodes"]
+        .iter()
+        .any(|name| device.at(name).is_set())
+    {
+        let why = format!("`nodeName`, `nodeSelector` and `allNodes` can only be set if {CONDITION}");
+        device.invalid_as(&Value::Null, &why, errors);
     }
 }
 
@@ -101,6 +144,10 @@ fn device(device: &Field, errors: &mut Errors) {
         qualified_name(name, &field, errors);
     }
     attributes.entries().for_each(|(_, field)| attribute(&field, errors));
+    for (_, field) in capacity.entries() {
+        super::capacity::validate(&field, device.at("allowMultipleAllocations").is_true(), errors);
+    }
+    counters::consumed(&device.at("consumesCounters"), errors);
 }
 
 fn attribute(attribute: &Field, errors: &mut Errors) {

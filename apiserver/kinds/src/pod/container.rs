@@ -6,6 +6,8 @@ use super::volumes::Volumes;
 use super::{env, mounts, probe, security};
 use keelson_machinery::status::FieldError;
 use keelson_machinery::tree;
+use keelson_pods::declared_features::RESTART_ALL_CONTAINERS;
+use keelson_upstream::Gate;
 use std::collections::HashSet;
 
 const RESTART_POLICIES: [&str; 3] = ["Always", "Never", "OnFailure"];
@@ -199,7 +201,23 @@ fn restart_rules(c: &Field, initial: bool, errors: &mut Errors) {
         let why = "must specify restartPolicy when restart rules are used";
         policy.required(why, errors);
     }
-    if initial && policy.text() == "Always" && rules.len() > 0 {
+    if initial && policy.text() != "Always" && c.has_gate(Gate::InPlacePodVerticalScalingInitContainers) {
+        for resize in c
+            .at("resizePolicy")
+            .items()
+            .filter(|resize| resize.value["restartPolicy"] == "RestartContainer")
+        {
+            let why = "must not be set to 'RestartContainer' for non-sidecar initContainers";
+            resize.at("restartPolicy").invalid(why, errors);
+        }
+    }
+    let can_restart_all = c.has_gate(Gate::RestartAllContainersOnContainerExits);
+    let actions: &[&str] = if can_restart_all {
+        &["Restart", RESTART_ALL_CONTAINERS]
+    } else {
+        &["Restart"]
+    };
+    if initial && policy.text() == "Always" && rules.len() > 0 && !can_restart_all {
         let why = "restartPolicyRules are not allowed for init containers with restart policy Always";
         return rules.forbidden(why, errors);
     }
@@ -207,7 +225,7 @@ fn restart_rules(c: &Field, initial: bool, errors: &mut Errors) {
         rules.too_long(RESTART_RULES_MAX, errors);
     }
     for rule in rules.items() {
-        rule.at("action").supported(&["Restart"], errors);
+        rule.at("action").supported(actions, errors);
         let codes = rule.at("exitCodes");
         if !codes.is_set() {
             codes.required("must be specified", errors);

@@ -2,12 +2,14 @@
 use super::field::{Errors, Field};
 use super::{Context, Strategy, ip, names, standard};
 use keelson_machinery::tree;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use tree::{items, text};
 
 pub(super) mod affinity;
 mod annotations;
 mod container;
+mod device_status;
 mod env;
 mod mounts;
 pub(super) mod prepare;
@@ -60,11 +62,20 @@ impl Strategy for Pod {
     fn indexed_field(&self) -> Option<&'static str> {
         Some("spec.nodeName")
     }
-    fn prepare_for_create(&self, _c: &Context<'_>, object: &mut Value) {
-        prepare::create(object);
+    fn default_gated(&self, features: &Features, pod: &mut Value) {
+        // With the gate, this waits until admission has added its containers.
+        if !features.has(Gate::PodLevelResourcesFixDefaulting) {
+            keelson_machinery::defaults::apply_pod_resources(pod, features);
+        }
+    }
+    fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
+        prepare::create(object, &c.features);
     }
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
+        if c.features.has(Gate::PodLevelResourcesFixDefaulting) && object["spec"]["resources"].is_null() {
+            tree::keep_in(object, old, "spec", "resources");
+        }
         match c.subresource {
             "status" => status::prepare(object, old),
             "ephemeralcontainers" => {
@@ -76,7 +87,7 @@ impl Strategy for Pod {
                     tree::set(object, "spec", "ephemeralContainers", ephemeral);
                 }
             }
-            "resize" => resize::prepare(object, old),
+            "resize" => resize::prepare(object, old, &c.features),
             _ => tree::keep(object, old, "status"),
         }
         if c.subresource != "status" {
@@ -105,7 +116,7 @@ impl Strategy for Pod {
         match c.subresource {
             "status" => status::validate(root, old, errors),
             "ephemeralcontainers" => update::ephemeral(root, old, errors),
-            "resize" => resize::validate(root, old, errors),
+            "resize" => resize::validate(root, old, &c.features, errors),
             // The binding writes nodeName; that is its purpose.
             "binding" | "eviction" => {}
             _ => update::main(root, old, errors),

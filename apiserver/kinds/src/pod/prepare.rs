@@ -4,14 +4,16 @@ use super::names;
 use keelson_machinery::limits::MAPS_MAX;
 use keelson_machinery::tree::{self, items, text};
 use keelson_pods::Qos;
+use keelson_upstream::Features;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
 const LABEL_VALUE_BYTES_MAX: usize = 63;
 
-pub fn create(object: &mut Value) {
+pub fn create(object: &mut Value, features: &Features) {
+    keelson_machinery::defaults::apply_pod_resources(object, features);
     grace_period(object);
-    let mut status = json!({"phase": "Pending", "qosClass": Qos::from_spec(object).as_str()});
+    let mut status = json!({"phase": "Pending", "qosClass": Qos::for_new_pod(object, features).as_str()});
     if !tree::is_empty(&object["spec"]["schedulingGates"]) {
         status["conditions"] = json!([{
             "type": "PodScheduled", "status": "False", "reason": "SchedulingGated",

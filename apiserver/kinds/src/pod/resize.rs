@@ -4,10 +4,11 @@ use super::super::standard;
 use super::annotations::MIRROR;
 use keelson_machinery::tree::{self, items, same, text};
 use keelson_pods::Qos;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 
 /// Keeps everything but what a resize may change; other containers than the pod has stay, to be refused.
-pub fn prepare(object: &mut Value, old: &Value) {
+pub fn prepare(object: &mut Value, old: &Value, features: &Features) {
     let lists = ["containers", "initContainers"];
     let names = |v: &Value, list: &str| -> Vec<Value> {
         let containers = items(&v["spec"][list]).iter();
@@ -17,6 +18,9 @@ pub fn prepare(object: &mut Value, old: &Value) {
         return;
     }
     let mut spec = old["spec"].clone();
+    if features.has(Gate::InPlacePodLevelResourcesVerticalScaling) {
+        tree::keep(&mut spec, &object["spec"], "resources");
+    }
     for list in lists {
         if names(object, list) != names(old, list) {
             tree::keep(&mut spec, &object["spec"], list);
@@ -33,9 +37,10 @@ pub fn prepare(object: &mut Value, old: &Value) {
     if let Some(o) = object.as_object_mut() {
         o.insert("spec".into(), spec);
     }
+    keelson_machinery::defaults::apply_pod_resources(object, features);
 }
 
-pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
+pub fn validate(root: &Field, old: &Value, features: &Features, e: &mut Errors) {
     if !old["metadata"]["annotations"][MIRROR].is_null() {
         return root.forbidden("static pods cannot be resized", e);
     }
@@ -44,7 +49,7 @@ pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
     }
     super::validate(root, e);
     let (object, spec) = (root.value, root.at("spec"));
-    if Qos::of(old) != Qos::from_spec(object) {
+    if Qos::of(old) != Qos::for_new_pod(object, features) {
         let why = "Pod QOS Class may not change as a result of resizing";
         spec.invalid_as(&text(&object["status"]["qosClass"]).into(), why, e);
     }
@@ -66,10 +71,36 @@ pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
             .any(|k| !tree::is_empty(&v["spec"]["resources"][*k]))
     };
     if as_a_whole(object) || as_a_whole(old) {
-        let why = "resize of pods with pod-level resources is forbidden when InPlacePodLevelResourcesVerticalScalingEnabled feature gate is disabled";
-        root.forbidden(why, e);
-    } else if same_containers(&spec, &old["spec"], e) {
+        if !features.has(Gate::InPlacePodLevelResourcesVerticalScaling) {
+            let why = "resize of pods with pod-level resources is forbidden when \
+                InPlacePodLevelResourcesVerticalScalingEnabled feature gate is disabled";
+            return root.forbidden(why, e);
+        }
+        pod_level(&spec, &old["spec"], e);
+    }
+    if same_containers(&spec, &old["spec"], e) {
         containers(&spec, &old["spec"], e);
+    }
+}
+
+fn pod_level(spec: &Field, old: &Value, errors: &mut Errors) {
+    let resources = spec.at("resources");
+    if !resources.is_set() {
+        return resources.forbidden("pod-level resources cannot be removed", errors);
+    }
+    nothing_removed(&resources, &old["resources"], "pod-level resource", errors);
+    if !changes_only_cpu_and_memory(resources.value, &old["resources"]) {
+        spec.forbidden("only cpu and memory resources are mutable at pod-level", errors);
+    }
+}
+
+fn nothing_removed(resources: &Field, old: &Value, subject: &str, errors: &mut Errors) {
+    for side in ["requests", "limits"] {
+        if tree::entries(&old[side]).any(|(name, _)| resources.value[side][name].is_null()) {
+            resources
+                .at(side)
+                .forbidden(&format!("{subject} {side} cannot be removed"), errors);
+        }
     }
 }
 
@@ -93,52 +124,54 @@ fn same_containers(spec: &Field, old: &Value, errors: &mut Errors) -> bool {
 }
 
 fn containers(spec: &Field, old: &Value, errors: &mut Errors) {
-    for name in ["initContainers", "containers"] {
-        for (c, was) in spec.at(name).items().zip(items(&old[name])) {
-            let initial = name == "initContainers";
-            let runs_on = !initial || text(&was["restartPolicy"]) == "Always";
-            for what in ["requests", "limits"] {
-                let (given, previous) = (c.at("resources"), &was["resources"][what]);
-                if runs_on && tree::entries(previous).any(|(k, _)| given.value[what][k].is_null()) {
-                    let what_of = what.trim_end_matches('s');
-                    let why = format!("resource {what_of}s cannot be removed");
-                    given.at(what).forbidden(&why, errors);
+    let resizes_init_containers = spec.has_gate(Gate::InPlacePodVerticalScalingInitContainers);
+    for list in ["initContainers", "containers"] {
+        for (container, previous) in spec.at(list).items().zip(items(&old[list])) {
+            if same(container.value, previous) {
+                continue;
+            }
+            let is_initial = list == "initContainers";
+            let runs_once = is_initial && previous["restartPolicy"] != "Always";
+            if runs_once && !resizes_init_containers {
+                spec.forbidden("resources for non-sidecar init containers are immutable", errors);
+                continue;
+            }
+            let resources = container.at("resources");
+            let policies = &container.value["resizePolicy"];
+            nothing_removed(&resources, &previous["resources"], "resource", errors);
+            if !changes_only_cpu_and_memory(resources.value, &previous["resources"])
+                || !same(policies, &previous["resizePolicy"])
+            {
+                if !is_initial {
+                    spec.forbidden("only cpu and memory resources are mutable", errors);
+                } else if resizes_init_containers {
+                    container.forbidden(
+                        "only cpu and memory resources for init or sidecar containers are mutable",
+                        errors,
+                    );
+                } else {
+                    spec.forbidden(
+                        "only cpu and memory resources for sidecar containers are mutable",
+                        errors,
+                    );
                 }
             }
-            let mut compared = c.value.clone();
-            if runs_on {
-                keep_cpu_and_memory(&mut compared, was);
-            }
-            if !same(&compared, was) {
-                let why = match (initial, runs_on) {
-                    (false, _) => "only cpu and memory resources are mutable",
-                    (true, true) => "only cpu and memory resources for sidecar containers are mutable",
-                    (true, false) => "resources for non-sidecar init containers are immutable",
-                };
-                spec.forbidden(why, errors);
+            if runs_once
+                && items(policies)
+                    .iter()
+                    .any(|policy| policy["restartPolicy"] == "RestartContainer")
+            {
+                let why = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized";
+                container.forbidden(why, errors);
             }
         }
     }
 }
 
-/// Leaves in `container` the changes that no resize may make.
-fn keep_cpu_and_memory(container: &mut Value, old: &Value) {
-    tree::remove(container, "resources", "claims");
-    for what in ["requests", "limits"] {
-        for resource in ["cpu", "memory"] {
-            let before = &old["resources"][what][resource];
-            let Some(resources) = tree::child(container, "resources") else {
-                return;
-            };
-            let list = resources
-                .entry(what)
-                .or_insert_with(|| Value::Object(Default::default()));
-            if let Some(list) = list.as_object_mut() {
-                match before {
-                    Value::Null => list.remove(resource),
-                    before => list.insert(resource.into(), before.clone()),
-                };
-            }
-        }
-    }
+fn changes_only_cpu_and_memory(resources: &Value, old: &Value) -> bool {
+    let is_side_unchanged = |side: &str| {
+        let mut names = tree::entries(&resources[side]).chain(tree::entries(&old[side]));
+        names.all(|(name, _)| name == "cpu" || name == "memory" || same(&resources[side][name], &old[side][name]))
+    };
+    same(&resources["claims"], &old["claims"]) && is_side_unchanged("requests") && is_side_unchanged("limits")
 }

@@ -3,6 +3,7 @@ use super::super::field::{Errors, Field};
 use super::super::{ip, meta, names};
 use super::annotations;
 use keelson_machinery::tree::{self, items, text};
+use keelson_pods::declared_features::RESTART_ALL_CONTAINERS;
 use serde_json::{Value, json};
 use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -70,6 +71,7 @@ pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
         status.at(list).items().for_each(|c| user(&c.at("user").at("linux"), e));
     }
     claims(&status.at("resourceClaimStatuses"), &old["spec"]["resourceClaims"], e);
+    super::device_status::validate(&status, &old["spec"], e);
     addresses(&status.at("podIPs"), e);
     let hosts = status.at("hostIPs");
     if let Some(first) = hosts.items().next()
@@ -121,6 +123,14 @@ fn transitions(now: &Field, list: &str, old: &Value, errors: &mut Errors) {
         _ => &Value::Null,
     };
     let named = LazyCell::new(|| (tree::by_key(now.value, "name"), tree::by_key(spec, "name")));
+    let can_restart_all = LazyCell::new(|| {
+        let containers = items(&old["spec"]["containers"])
+            .iter()
+            .chain(items(&old["spec"]["initContainers"]));
+        containers
+            .flat_map(|container| items(&container["restartPolicyRules"]))
+            .any(|rule| rule["action"] == RESTART_ALL_CONTAINERS)
+    });
     let policy = text(&old["spec"]["restartPolicy"]);
     let before = old["status"][list].as_array().into_iter().flatten();
     for (i, was) in before.enumerate().filter(|(_, s)| s["state"]["terminated"].is_object()) {
@@ -129,7 +139,10 @@ fn transitions(now: &Field, list: &str, old: &Value, errors: &mut Errors) {
             continue;
         }
         let exit_code = was["state"]["terminated"]["exitCode"].as_i64().unwrap_or(0);
-        if !containers.get(name).is_some_and(|c| restarts(c, policy, exit_code)) {
+        if !containers
+            .get(name)
+            .is_some_and(|c| restarts(c, policy, exit_code) || *can_restart_all)
+        {
             let why = "may not be transitioned to non-terminated state";
             now.index(i).at("state").forbidden(why, errors);
         }

@@ -5,10 +5,10 @@ mod timeouts;
 use k8s_openapi::api::core::v1;
 use keelson_machinery::status::FieldError;
 pub use pods::{PodAffinity, Preemption, Spread};
-pub use timeouts::check_gates;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
+pub use timeouts::check_gates;
 
 /// Largest score of a point of a shape.
 const SHAPE_SCORE_MAX: i64 = 10;
@@ -112,7 +112,8 @@ impl Default for Args {
             preemption: Preemption::default(),
             bind_timeout: timeouts::BIND,
             filter_timeout: timeouts::FILTER,
-device_binding_timeout: None, storage_shape: None,
+            device_binding_timeout: None,
+            storage_shape: None,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The arguments of VolumeBinding and DynamicResources.
-use keelson_upstream::{Features, Gate};
 use super::Errors;
 use jiff::SignedDuration;
 use keelson_machinery::status::FieldError;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -42,7 +42,11 @@ pub fn device_binding(args: &Value, path: &str, errors: &mut Errors) -> Option<D
     let given = args.get("bindingTimeout")?;
     let timeout = parse_duration(given).unwrap_or_default();
     if timeout < Duration::from_secs(1) {
-        errors.push(FieldError::invalid(format!("{path}.bindingTimeout"), given, "must be at least 1 second"));
+        errors.push(FieldError::invalid(
+            format!("{path}.bindingTimeout"),
+            given,
+            "must be at least 1 second",
+        ));
     }
     Some(timeout.min(LONGEST))
 }
@@ -56,11 +60,17 @@ fn parse_duration(given: &Value) -> Option<Duration> {
 
 /// Refuses the arguments whose feature gate is off.
 pub fn check_gates(plugin: &str, args: &Value, path: &str, features: &Features, errors: &mut Errors) {
-    if plugin == "VolumeBinding" && !features.has(Gate::StorageCapacityScoring) && let Some(shape) = args.get("shape") {
+    if plugin == "VolumeBinding"
+        && !features.has(Gate::StorageCapacityScoring)
+        && let Some(shape) = args.get("shape")
+    {
         let why = "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring";
         errors.push(FieldError::invalid(format!("{path}.shape"), shape, why));
     }
-    if plugin == "DynamicResources" && !features.has(Gate::DRADeviceBindingConditions) && args.get("bindingTimeout").is_some() {
+    if plugin == "DynamicResources"
+        && !features.has(Gate::DRADeviceBindingConditions)
+        && args.get("bindingTimeout").is_some()
+    {
         let why = "DRADeviceBindingConditions or DRAResourceClaimDeviceStatus feature gate is disabled";
         errors.push(FieldError::forbidden(format!("{path}.bindingTimeout"), why));
     }

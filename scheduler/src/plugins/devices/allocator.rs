@@ -220,7 +220,9 @@ impl<'a> Search<'a> {
     /// Returns whether the counters of a pool cover a device beside those that are chosen.
     fn has_counters_for(&self, device: &Device) -> bool {
         // A shared device draws only once, with its first share.
-        let draws = |device: &Device| !(device.spec().consumes_counters.is_empty() || device.is_shareable && device.is_allocated);
+        let draws = |device: &Device| {
+            !(device.spec().consumes_counters.is_empty() || device.is_shareable && device.is_allocated)
+        };
         if !draws(device) {
             return true;
         }
@@ -236,15 +238,21 @@ impl<'a> Search<'a> {
 
     fn meets_constraints(&self, wish: &Wish, device: &Device) -> bool {
         let constraints = wish.claim.spec.devices.constraints.iter();
-        constraints.filter(|constraint| wish.is_among(&constraint.requests)).all(|constraint| {
-            let must_match = !constraint.match_attribute.is_empty();
-            let attribute = if must_match { &constraint.match_attribute } else { &constraint.distinct_attribute };
-            let mut others = self
-                .chosen
-                .iter()
-                .filter(|(other, _)| other.is_of(&wish.claim) && other.is_among(&constraint.requests));
-            let value = device.attribute(attribute);
-            value.is_some() && others.all(|(_, other)| (other.attribute(attribute) == value) == must_match)
-        })
+        constraints
+            .filter(|constraint| wish.is_among(&constraint.requests))
+            .all(|constraint| {
+                let must_match = !constraint.match_attribute.is_empty();
+                let attribute = if must_match {
+                    &constraint.match_attribute
+                } else {
+                    &constraint.distinct_attribute
+                };
+                let mut others = self
+                    .chosen
+                    .iter()
+                    .filter(|(other, _)| other.is_of(&wish.claim) && other.is_among(&constraint.requests));
+                let value = device.attribute(attribute);
+                value.is_some() && others.all(|(_, other)| (other.attribute(attribute) == value) == must_match)
+            })
     }
 }

@@ -26,16 +26,29 @@ impl BindingConditions {
     pub fn new(claims: Store<ResourceClaim>, timeout: Duration) -> Self {
         let (sender, changes) = watch::channel(());
         claims.on_change(move |_, _, _| sender.send_replace(()));
-        BindingConditions { claims, changes, timeout }
+        BindingConditions {
+            claims,
+            changes,
+            timeout,
+        }
     }
 
     /// Returns how far the allocated devices of a claim are.
     pub fn readiness(&self, claim: &ResourceClaim) -> Readiness {
         let name = &claim.metadata.name;
         let mut is_ready = true;
-        for device in claim.allocated_devices().iter().filter(|device| !device.binding_conditions.is_empty()) {
+        for device in claim
+            .allocated_devices()
+            .iter()
+            .filter(|device| !device.binding_conditions.is_empty())
+        {
             let status = claim.status.devices.iter().find(|status| status.id == device.id);
-            let find_true = |name: &String| status?.conditions.iter().find(|condition| condition.name == *name && condition.status == "True");
+            let find_true = |name: &String| {
+                status?
+                    .conditions
+                    .iter()
+                    .find(|condition| condition.name == *name && condition.status == "True")
+            };
             if let Some(failure) = device.binding_failure_conditions.iter().find_map(find_true) {
                 return Readiness::Failed(format!(
                     "device binding failed: claim={name}, reason={}, message={:?}",
@@ -47,7 +60,11 @@ impl BindingConditions {
         if is_ready {
             return Readiness::Ready;
         }
-        let allocated_at = claim.status.allocation.as_ref().and_then(|allocation| allocation.allocation_timestamp);
+        let allocated_at = claim
+            .status
+            .allocation
+            .as_ref()
+            .and_then(|allocation| allocation.allocation_timestamp);
         let age = allocated_at.and_then(|time| Timestamp::now().duration_since(time).try_into().ok());
         match self.timeout.checked_sub(age.unwrap_or_default()) {
             Some(time_left) => Readiness::Pending(time_left),
@@ -62,7 +79,9 @@ impl BindingConditions {
             Readiness::Pending(time_left) => time_left,
             Readiness::Failed(message) => return Err(message),
         };
-        tokio::time::timeout(time_left, self.follow(written)).await.map_err(|_| timed_out(written))?
+        tokio::time::timeout(time_left, self.follow(written))
+            .await
+            .map_err(|_| timed_out(written))?
     }
 
     async fn follow(&self, written: &ResourceClaim) -> Result<(), String> {

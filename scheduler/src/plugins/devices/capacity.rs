@@ -17,7 +17,10 @@ pub type Amounts = BTreeMap<String, Amount>;
 
 impl Default for Amount {
     fn default() -> Self {
-        Amount { quantity: Quantity::ZERO, format: Format::DecimalSi }
+        Amount {
+            quantity: Quantity::ZERO,
+            format: Format::DecimalSi,
+        }
     }
 }
 
@@ -65,10 +68,15 @@ impl Range {
                 let minimum = self.min.quantity.value();
                 let excess = requested.quantity.value().abs_diff(minimum);
                 let excess = excess.checked_next_multiple_of(step.quantity.value().try_into().ok()?)?;
-                Amount { quantity: Quantity::from_units(minimum.checked_add_unsigned(excess)?), ..step }
+                Amount {
+                    quantity: Quantity::from_units(minimum.checked_add_unsigned(excess)?),
+                    ..step
+                }
             }
         };
-        self.max.is_none_or(|max| rounded.quantity <= max.quantity).then_some(rounded)
+        self.max
+            .is_none_or(|max| rounded.quantity <= max.quantity)
+            .then_some(rounded)
     }
 }
 
@@ -83,7 +91,9 @@ impl Capacity {
             (Some(requested), None, values) => *values.iter().find(|value| value.quantity >= requested.quantity)?,
         };
         // A negative amount would make room for others.
-        (Quantity::ZERO..=self.value.quantity).contains(&charged.quantity).then_some(charged)
+        (Quantity::ZERO..=self.value.quantity)
+            .contains(&charged.quantity)
+            .then_some(charged)
     }
 }
 
@@ -92,7 +102,8 @@ pub fn share(capacities: &BTreeMap<String, Capacity>, requested: &Amounts) -> Op
     if !requested.keys().all(|name| capacities.contains_key(name)) {
         return None;
     }
-    let charge = |(name, capacity): (&String, &Capacity)| Some((name.clone(), capacity.charge(requested.get(name).copied())?));
+    let charge =
+        |(name, capacity): (&String, &Capacity)| Some((name.clone(), capacity.charge(requested.get(name).copied())?));
     capacities.iter().map(charge).collect()
 }
 
@@ -108,6 +119,10 @@ pub fn total<'a>(shares: impl Iterator<Item = &'a Amounts>) -> Amounts {
 
 /// Returns whether the capacities of a device cover these amounts.
 pub fn covers(capacities: &BTreeMap<String, Capacity>, amounts: &Amounts) -> bool {
-    let is_covered = |(name, amount): (&String, &Amount)| capacities.get(name).is_none_or(|capacity| amount.quantity <= capacity.value.quantity);
+    let is_covered = |(name, amount): (&String, &Amount)| {
+        capacities
+            .get(name)
+            .is_none_or(|capacity| amount.quantity <= capacity.value.quantity)
+    };
     amounts.iter().all(is_covered)
 }

@@ -10,7 +10,9 @@ pub struct Counters(HashMap<String, HashMap<String, Quantity>>);
 /// Returns the set, the counter and the amount of each draw of a device.
 fn draws(device: &DeviceSpec) -> impl Iterator<Item = (&str, &str, Quantity)> {
     device.consumes_counters.iter().flat_map(|set| {
-        set.counters.iter().map(|(name, counter)| (set.name.as_str(), name.as_str(), counter.value.quantity))
+        set.counters
+            .iter()
+            .map(|(name, counter)| (set.name.as_str(), name.as_str(), counter.value.quantity))
     })
 }
 
@@ -24,7 +26,10 @@ impl Counters {
     ) -> Option<Counters> {
         let mut counters = Counters::default();
         for set in sets {
-            let values = set.counters.iter().map(|(name, counter)| (name.clone(), counter.value.quantity));
+            let values = set
+                .counters
+                .iter()
+                .map(|(name, counter)| (name.clone(), counter.value.quantity));
             if counters.0.insert(set.name.clone(), values.collect()).is_some() {
                 return None;
             }
@@ -39,7 +44,12 @@ impl Counters {
             }
         }
         // A pool that is overdrawn gives no further partition, also not from its other counters.
-        if counters.0.values().flat_map(HashMap::values).any(|left| *left < Quantity::ZERO) {
+        if counters
+            .0
+            .values()
+            .flat_map(HashMap::values)
+            .any(|left| *left < Quantity::ZERO)
+        {
             counters.0.clear();
         }
         Some(counters)
@@ -51,7 +61,10 @@ impl Counters {
         devices.flat_map(draws).all(|(set, name, amount)| {
             let sum = sums.entry((set, name)).or_default();
             *sum = sum.saturating_add(amount);
-            self.0.get(set).and_then(|set| set.get(name)).is_some_and(|left| *sum <= *left)
+            self.0
+                .get(set)
+                .and_then(|set| set.get(name))
+                .is_some_and(|left| *sum <= *left)
         })
     }
 }

@@ -22,7 +22,10 @@ pub struct PlannedClaim {
 }
 
 fn request_name(request: &ExtendedRequest) -> String {
-    format!("container-{}-request-{}", request.container_index, request.resource_index)
+    format!(
+        "container-{}-request-{}",
+        request.container_index, request.resource_index
+    )
 }
 
 /// The requests for one resource.
@@ -48,7 +51,10 @@ fn divide<'a>(requests: impl Iterator<Item = &'a ExtendedRequest>) -> Division<'
         let mut missing = request.count;
         let first_later = long_lived.partition_point(|lender| lender.container_index < request.container_index);
         // A claim has no more devices than this, so further lenders would only cost time.
-        for lender in long_lived[first_later..].iter().take(super::allocator::DEVICES_PER_CLAIM_MAX) {
+        for lender in long_lived[first_later..]
+            .iter()
+            .take(super::allocator::DEVICES_PER_CLAIM_MAX)
+        {
             if missing > 0 {
                 missing -= lender.count;
                 division.uses.push((&request.container_name, request_name(lender)));
@@ -60,7 +66,11 @@ fn divide<'a>(requests: impl Iterator<Item = &'a ExtendedRequest>) -> Division<'
     }
     if let Some((largest, missing)) = shortfalls.iter().min_by_key(|(_, missing)| -missing) {
         division.counts.insert(request_name(largest), *missing);
-        division.uses.extend(shortfalls.iter().map(|(request, _)| (request.container_name.as_str(), request_name(largest))));
+        division.uses.extend(
+            shortfalls
+                .iter()
+                .map(|(request, _)| (request.container_name.as_str(), request_name(largest))),
+        );
     }
     division
 }
@@ -71,7 +81,12 @@ impl PlannedClaim {
         let mut requests = BTreeMap::new();
         let mut mappings = Vec::new();
         for (resource, class) in classes {
-            let division = divide(pod.class.extended_requests.iter().filter(|request| request.resource == resource));
+            let division = divide(
+                pod.class
+                    .extended_requests
+                    .iter()
+                    .filter(|request| request.resource == resource),
+            );
             for (name, count) in division.counts {
                 let exactly = json!({"deviceClassName": class, "allocationMode": "ExactCount", "count": count});
                 requests.insert(name.clone(), json!({"name": name, "exactly": exactly}));
@@ -86,13 +101,22 @@ impl PlannedClaim {
         let spec = json!({"devices": {"requests": requests.into_values().collect::<Value>()}});
         let metadata = json!({"namespace": pod.namespace(), "name": "<extended-resources>", "uid": pod.uid()});
         let claim = ResourceClaim::deserialize(json!({"metadata": metadata, "spec": spec})).ok()?;
-        Some(PlannedClaim { claim: Arc::new(claim), spec, mappings })
+        Some(PlannedClaim {
+            claim: Arc::new(claim),
+            spec,
+            mappings,
+        })
     }
 
     /// Creates the claim, without an allocation.
     pub async fn create(&self, writer: &Writer, pod: &PodInfo) -> Result<Arc<ResourceClaim>, String> {
-        let prefix = pod.name().get(..NAME_PREFIX_BYTES_MAX).unwrap_or(pod.name()).trim_end_matches('.');
-        let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": pod.name(), "uid": pod.uid(), "controller": true});
+        let prefix = pod
+            .name()
+            .get(..NAME_PREFIX_BYTES_MAX)
+            .unwrap_or(pod.name())
+            .trim_end_matches('.');
+        let owner =
+            json!({"apiVersion": "v1", "kind": "Pod", "name": pod.name(), "uid": pod.uid(), "controller": true});
         let claim = json!({
             "apiVersion": "resource.k8s.io/v1",
             "kind": "ResourceClaim",
@@ -117,7 +141,10 @@ impl PlannedClaim {
 /// Sets the pod's `status.extendedResourceClaimStatus`, or removes it with `null`.
 pub async fn write_pod_status(writer: &Writer, pod: &PodInfo, status: Value) -> Result<(), String> {
     let patch = json!({"metadata": {"uid": pod.uid()}, "status": {"extendedResourceClaimStatus": status}});
-    writer.write(Method::PATCH, &(pod.path() + "/status"), patch).await.map(drop)
+    writer
+        .write(Method::PATCH, &(pod.path() + "/status"), patch)
+        .await
+        .map(drop)
 }
 
 /// Undoes the creation of a claim. The pod's status goes first, since the pod may next get a node that needs no claim.

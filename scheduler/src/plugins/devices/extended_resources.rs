@@ -21,7 +21,11 @@ pub struct ExtendedResources {
 
 /// Returns the uid of the pod for whose extended resources a claim was created.
 fn pod_of(claim: &ResourceClaim) -> Option<&str> {
-    claim.metadata.annotations.get(CLAIM_ANNOTATION).filter(|value| *value == "true")?;
+    claim
+        .metadata
+        .annotations
+        .get(CLAIM_ANNOTATION)
+        .filter(|value| *value == "true")?;
     claim.metadata.controller_uid()
 }
 
@@ -33,14 +37,21 @@ impl ExtendedResources {
             classes_by_resource: Index::new(&handle.store(), |class| class.spec.extended_resource_name.clone()),
             claims_by_pod: Index::new(&handle.store(), |claim| pod_of(claim).unwrap_or_default().to_owned()),
         };
-        handle.features.has(Gate::DRAExtendedResource).then(|| handle.shared(build))
+        handle
+            .features
+            .has(Gate::DRAExtendedResource)
+            .then(|| handle.shared(build))
     }
 
     /// Returns the name of the class that provides a resource. Of several, the newest wins, and then the first by name.
     pub fn class_name(&self, resource: &str) -> Option<String> {
         let class = match resource.strip_prefix(CLASS_PREFIX) {
             Some(name) => self.classes.get(name),
-            None => self.classes_by_resource.get(resource).into_iter().min_by_key(|class| Reverse(class.metadata.creation_timestamp)),
+            None => self
+                .classes_by_resource
+                .get(resource)
+                .into_iter()
+                .min_by_key(|class| Reverse(class.metadata.creation_timestamp)),
         };
         Some(class?.metadata.name.clone())
     }
@@ -48,7 +59,10 @@ impl ExtendedResources {
     /// Returns a claim that an interrupted binding of the pod has left behind.
     pub(super) fn leftover_claim(&self, pod: &PodInfo) -> Option<Arc<ResourceClaim>> {
         // Anyone can name the pod as an owner, so only its own namespace counts.
-        self.claims_by_pod.get(pod.uid()).into_iter().find(|claim| claim.metadata.namespace == pod.namespace())
+        self.claims_by_pod
+            .get(pod.uid())
+            .into_iter()
+            .find(|claim| claim.metadata.namespace == pod.namespace())
     }
 
     /// Returns whether an event may let a pod get its extended resources.
@@ -67,12 +81,16 @@ pub struct DeviceResources {
 
 impl DeviceResources {
     fn wish(&self, resource: &str, node: &Node) -> Option<&Arc<Wish>> {
-        self.wishes.get(resource).filter(|_| node.allocatable.get(resource) <= 0)
+        self.wishes
+            .get(resource)
+            .filter(|_| node.allocatable.get(resource) <= 0)
     }
 
     /// Returns whether DynamicResources is responsible for a resource on a node.
     pub fn provides(state: &CycleState, resource: &str, node: &Node) -> bool {
-        state.read::<Self>().is_some_and(|resources| resources.wish(resource, node).is_some())
+        state
+            .read::<Self>()
+            .is_some_and(|resources| resources.wish(resource, node).is_some())
     }
 
     /// Returns how much of a scalar resource a node has, and how much of that is taken.
@@ -90,7 +108,12 @@ impl DeviceResources {
 
     /// Plans the claim that the pod needs on a node, if it needs one.
     pub(super) fn plan(&self, pod: &PodInfo, node: &Node) -> Option<PlannedClaim> {
-        let classes = self.wishes.keys().filter_map(|resource| Some((resource.as_str(), self.wish(resource, node)?.class.metadata.name.as_str())));
+        let classes = self.wishes.keys().filter_map(|resource| {
+            Some((
+                resource.as_str(),
+                self.wish(resource, node)?.class.metadata.name.as_str(),
+            ))
+        });
         PlannedClaim::new(pod, classes)
     }
 }

@@ -1,11 +1,11 @@
 //! Which devices a node can reach, and what is left of them.
-use keelson_machinery::tree;
 use super::capacity::{self, Amounts};
 use super::counters::Counters;
 use super::kinds::{DeviceSpec, DeviceTaintRule, Nodes, ResourceClaim, ResourceSlice};
 use super::ledger::Ledger;
 use crate::framework::{Handle, Node, Store};
 use crate::plugins::stored::Index;
+use keelson_machinery::tree;
 use keelson_pods::device_taints;
 use keelson_upstream::{Features, Gate};
 use parking_lot::Mutex;
@@ -54,7 +54,11 @@ impl Device {
 
     /// Returns the nodes that reach it.
     pub fn nodes(&self) -> &Nodes {
-        if self.slice.spec.per_device_node_selection { &self.spec().nodes } else { &self.slice.spec.nodes }
+        if self.slice.spec.per_device_node_selection {
+            &self.spec().nodes
+        } else {
+            &self.slice.spec.nodes
+        }
     }
 
     /// An attribute by its name with a domain.
@@ -97,7 +101,10 @@ pub struct Inventory {
 }
 
 fn devices_of(slices: &Slices) -> impl Iterator<Item = &DeviceSpec> {
-    slices.iter().flat_map(|slice| &slice.spec.devices).map(|device| &device.spec)
+    slices
+        .iter()
+        .flat_map(|slice| &slice.spec.devices)
+        .map(|device| &device.spec)
 }
 
 impl Inventory {
@@ -146,15 +153,26 @@ impl Inventory {
 
     /// Returns all devices that are published for a node, whatever the state of their pools.
     pub fn published(&self, node: &Node) -> Vec<Device> {
-        self.devices(&self.slices_of(node).collect(), node, Counters::default(), &self.ledger.lock())
+        self.devices(
+            &self.slices_of(node).collect(),
+            node,
+            Counters::default(),
+            &self.ledger.lock(),
+        )
     }
 
     fn devices_of_pool(&self, pool: &str, mut slices: Slices, node: &Node) -> Result<Vec<Device>, PoolFault> {
-        let versions = slices.iter().map(|slice| (slice.spec.pool.generation, slice.spec.pool.resource_slice_count));
+        let versions = slices
+            .iter()
+            .map(|slice| (slice.spec.pool.generation, slice.spec.pool.resource_slice_count));
         let (generation, count) = versions.max().unwrap_or_default();
         slices.retain(|slice| slice.spec.pool.generation == generation);
         // The other slices may be for other nodes.
-        let mut whole_pool = if slices.len() == count { slices.clone() } else { self.by_pool.get(pool) };
+        let mut whole_pool = if slices.len() == count {
+            slices.clone()
+        } else {
+            self.by_pool.get(pool)
+        };
         if whole_pool.iter().any(|slice| slice.spec.pool.generation > generation) {
             return Err(PoolFault::Outdated);
         }
@@ -206,7 +224,8 @@ impl Inventory {
                 taints.extend(selecting.map(|rule| rule.spec["taint"].clone()));
                 let id = format!("{pool}/{name}");
                 let shares = ledger.shares(&id);
-                let is_shareable = device.spec.allow_multiple_allocations && self.features.has(Gate::DRAConsumableCapacity);
+                let is_shareable =
+                    device.spec.allow_multiple_allocations && self.features.has(Gate::DRAConsumableCapacity);
                 devices.push(Device {
                     is_shareable,
                     is_allocated: !shares.is_empty(),

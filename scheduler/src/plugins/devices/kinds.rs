@@ -1,13 +1,13 @@
 //! The fields of resource.k8s.io's objects that allocation reads. What it only passes on stays JSON.
-use jiff::Timestamp;
-use serde::Deserialize;
-use std::collections::BTreeMap;
-use super::ledger::Hold;
 use super::capacity::{Amounts, Capacity};
+use super::ledger::Hold;
 use crate::framework::{Node, NodeSelector};
 use crate::plugins::stored::{Identity, Meta, Writable, api_structs, kinds, or_empty};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1;
+use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 kinds! {
     ResourceClaim at "/apis/resource.k8s.io/v1/resourceclaims",
@@ -224,16 +224,21 @@ impl Nodes {
 impl ResourceClaim {
     /// Returns the devices of its allocation.
     pub fn allocated_devices(&self) -> &[AllocatedDevice] {
-        self.status.allocation.as_ref().map_or(&[], |allocation| &allocation.devices.results)
+        self.status
+            .allocation
+            .as_ref()
+            .map_or(&[], |allocation| &allocation.devices.results)
     }
 
     /// Returns the devices and shares that no other claim can have.
     pub fn holds(&self) -> impl Iterator<Item = Hold> {
         let results = self.allocated_devices().iter();
-        results.filter(|result| result.admin_access != Some(true)).map(|result| Hold {
-            device: format!("{}/{}/{}", result.id.driver, result.id.pool, result.id.device),
-            share: result.id.share_id.is_some().then(|| result.consumed_capacity.clone()),
-        })
+        results
+            .filter(|result| result.admin_access != Some(true))
+            .map(|result| Hold {
+                device: format!("{}/{}/{}", result.id.driver, result.id.pool, result.id.device),
+                share: result.id.share_id.is_some().then(|| result.consumed_capacity.clone()),
+            })
     }
 
     pub fn is_reserved_for(&self, uid: &str) -> bool {

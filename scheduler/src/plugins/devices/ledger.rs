@@ -57,8 +57,12 @@ impl Ledger {
 
     /// Follows a change in the store of claims.
     pub fn observe(&mut self, old: Option<&ResourceClaim>, new: Option<&ResourceClaim>) {
-        new.into_iter().flat_map(ResourceClaim::holds).for_each(|hold| self.add(hold));
-        old.into_iter().flat_map(ResourceClaim::holds).for_each(|hold| self.release(hold));
+        new.into_iter()
+            .flat_map(ResourceClaim::holds)
+            .for_each(|hold| self.add(hold));
+        old.into_iter()
+            .flat_map(ResourceClaim::holds)
+            .for_each(|hold| self.release(hold));
         let Some(claim) = old.or(new) else { return };
         let uid = &claim.metadata.uid;
         let written = self.assumed.get(uid).and_then(|assumed| assumed.written);
@@ -99,7 +103,11 @@ impl Ledger {
 
     /// Frees the assumed devices, unless their allocation is written and newer than the store's version `seen`.
     pub fn abandon(&mut self, claim: &Meta, seen: u64) {
-        if self.assumed.get(&claim.uid).is_some_and(|assumed| assumed.written <= Some(seen)) {
+        if self
+            .assumed
+            .get(&claim.uid)
+            .is_some_and(|assumed| assumed.written <= Some(seen))
+        {
             self.forget(&claim.uid);
         }
     }

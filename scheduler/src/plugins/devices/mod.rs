@@ -5,33 +5,33 @@ mod capacity;
 mod counters;
 mod extended_claim;
 mod extended_resources;
-mod ledger;
-mod reservation;
 mod inventory;
 mod kinds;
+mod ledger;
 mod requests;
+mod reservation;
 mod status;
 #[cfg(test)]
 mod tests;
 
-use keelson_upstream::{Features, Gate, KubernetesVersion};
-use crate::report::Events;
-use crate::config::args::Args;
-use reservation::Reservation;
-use extended_claim::PlannedClaim;
-use binding_conditions::{BindingConditions, Readiness};
 use super::stored::{Writer, changes_topology, written};
+use crate::config::args::Args;
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, Code, CycleState, FailedAttempt, Feasible, Handle, NodeInfo, Plugin, PodInfo,
     PostFiltered, Rejection, Slot, Store, Verdict, default_normalize,
 };
+use crate::report::Events;
 use allocator::Solution;
 use async_trait::async_trait;
+use binding_conditions::{BindingConditions, Readiness};
+use extended_claim::PlannedClaim;
+pub use extended_resources::{DeviceResources, ExtendedResources};
 use inventory::Inventory;
+use keelson_upstream::{Features, Gate, KubernetesVersion};
 use kinds::{DeviceClass, DeviceTaintRule, ResourceClaim, ResourceSlice};
 use parking_lot::Mutex;
 use requests::{Compiler, Request};
-pub use extended_resources::{DeviceResources, ExtendedResources};
+use reservation::Reservation;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -141,13 +141,18 @@ impl DynamicResources {
                 wishes.insert(request.resource.clone(), self.compiler.any_device(class_name)?);
             }
         }
-        Ok((!wishes.is_empty()).then(|| DeviceResources { inventory: self.inventory.clone(), wishes }))
+        Ok((!wishes.is_empty()).then(|| DeviceResources {
+            inventory: self.inventory.clone(),
+            wishes,
+        }))
     }
 
     /// Searches for the devices that a pod would get on a node.
     fn plan(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Result<NodePlan, Rejection> {
         let mut requests = Cow::from(&state.require::<Demands>(NAME)?.requests);
-        let extended_claim = state.read::<DeviceResources>().and_then(|resources| resources.plan(pod, &node.node));
+        let extended_claim = state
+            .read::<DeviceResources>()
+            .and_then(|resources| resources.plan(pod, &node.node));
         if let Some(planned) = &extended_claim {
             requests.to_mut().extend(self.compiler.requests(&planned.claim)?);
         }
@@ -155,9 +160,15 @@ impl DynamicResources {
             return Ok(NodePlan::default());
         }
         match allocator::allocate(&requests, &self.inventory.reachable(&node.node), self.timeout) {
-            Ok(solution) => Ok(NodePlan { solution, extended_claim }),
+            Ok(solution) => Ok(NodePlan {
+                solution,
+                extended_claim,
+            }),
             // After an error the pod is tried again without waiting for a change.
-            Err(rejection) if rejection == refusal(allocator::TIMED_OUT) && self.features.version() >= KubernetesVersion::V1_36 => {
+            Err(rejection)
+                if rejection == refusal(allocator::TIMED_OUT)
+                    && self.features.version() >= KubernetesVersion::V1_36 =>
+            {
                 Err(failure(format!("node {}: {}", node.name(), allocator::TIMED_OUT)))
             }
             Err(rejection) => Err(rejection),
@@ -166,8 +177,15 @@ impl DynamicResources {
 
     /// Returns whether the existing allocation of a claim rules a node out.
     fn is_unavailable(&self, claim: &ResourceClaim, node: &NodeInfo) -> bool {
-        let nodes = claim.status.allocation.as_ref().and_then(|allocation| allocation.node_selector.as_ref());
-        let readiness = self.binding_conditions.as_ref().map(|conditions| conditions.readiness(claim));
+        let nodes = claim
+            .status
+            .allocation
+            .as_ref()
+            .and_then(|allocation| allocation.node_selector.as_ref());
+        let readiness = self
+            .binding_conditions
+            .as_ref()
+            .map(|conditions| conditions.readiness(claim));
         nodes.is_some_and(|nodes| !nodes.matches(&node.node)) || matches!(readiness, Some(Readiness::Failed(_)))
     }
 }
@@ -181,7 +199,9 @@ impl Plugin for DynamicResources {
     fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         let has_extended_requests = !pod.class.extended_requests.is_empty();
         // A device plugin may have begun to provide the resource.
-        if ExtendedResources::may_help(pod, event) || has_extended_requests && matches!(event, ClusterEvent::NodeUpdated { .. }) {
+        if ExtendedResources::may_help(pod, event)
+            || has_extended_requests && matches!(event, ClusterEvent::NodeUpdated { .. })
+        {
             return true;
         }
         if let Some((old, new)) = event.object::<ResourceClaim>() {
@@ -196,7 +216,7 @@ impl Plugin for DynamicResources {
             || event.object::<ResourceSlice>().is_some()
             || event.object::<DeviceTaintRule>().is_some()
             || written::<DeviceClass>(event).is_some()
-            || matches!(event, ClusterEvent::AssignedPodRemoved(other) 
+            || matches!(event, ClusterEvent::AssignedPodRemoved(other)
                 if !other.resource_claims().is_empty() || !other.class.extended_requests.is_empty())
     }
 
@@ -209,7 +229,10 @@ impl Plugin for DynamicResources {
         let mut leftover = None;
         if let Some(resources) = self.device_resources(pod)? {
             state.write(resources);
-            leftover = self.extended_resources.as_ref().and_then(|resources| resources.leftover_claim(pod));
+            leftover = self
+                .extended_resources
+                .as_ref()
+                .and_then(|resources| resources.leftover_claim(pod));
         } else if claims.is_empty() {
             return Ok(Candidates::Skip);
         }
@@ -270,11 +293,15 @@ impl Plugin for DynamicResources {
             (None, None) => "still not schedulable",
             _ if self.writer.0.is_none() => "an idle ResourceClaim would be deallocated",
             (Some(claim), _) => {
-                status::deallocate(&self.writer, claim.clone(), attempt.pod).await.map_err(failure)?;
+                status::deallocate(&self.writer, claim.clone(), attempt.pod)
+                    .await
+                    .map_err(failure)?;
                 "deallocation of ResourceClaim completed"
             }
             (None, Some(claim)) => {
-                extended_claim::discard(&self.writer, claim.clone(), attempt.pod).await.map_err(failure)?;
+                extended_claim::discard(&self.writer, claim.clone(), attempt.pod)
+                    .await
+                    .map_err(failure)?;
                 "deletion of ResourceClaim completed"
             }
         };
@@ -310,7 +337,9 @@ impl Plugin for DynamicResources {
         let Some(demands) = state.read::<Demands>() else {
             return Ok(());
         };
-        let plan = std::mem::take(&mut *demands.plans.lock()).remove(&node.slot).unwrap_or_default();
+        let plan = std::mem::take(&mut *demands.plans.lock())
+            .remove(&node.slot)
+            .unwrap_or_default();
         if plan.solution.is_empty() && !demands.requests.is_empty() {
             return Err(failure("claim allocation not found for node".into()));
         }
@@ -339,7 +368,9 @@ impl Plugin for DynamicResources {
         match reservations(state) {
             [] => Ok(()),
             // Most pods have no claims, and should not pay for this large future.
-            reservations => Box::pin(self.bind_claims(reservations, pod, node)).await.map_err(failure),
+            reservations => Box::pin(self.bind_claims(reservations, pod, node))
+                .await
+                .map_err(failure),
         }
     }
 }

@@ -46,7 +46,9 @@ impl Wish {
 
     /// Returns what it takes of a device that it selects, or `None` if it takes the whole device.
     pub fn share(&self, device: &Device) -> Option<Amounts> {
-        device.is_shareable.then(|| capacity::share(&device.spec().capacity, &self.capacity))?
+        device
+            .is_shareable
+            .then(|| capacity::share(&device.spec().capacity, &self.capacity))?
     }
 
     /// Whether the `requests` of a constraint or configuration mean this one.
@@ -78,7 +80,11 @@ impl Compiler {
 
     pub fn requests(&self, claim: &Arc<ResourceClaim>) -> Result<Vec<Request>, Rejection> {
         let (devices, key) = (&claim.spec.devices, claim.metadata.key());
-        if let Some(n) = devices.constraints.iter().position(|c| c.match_attribute.is_empty() && c.distinct_attribute.is_empty()) {
+        if let Some(n) = devices
+            .constraints
+            .iter()
+            .position(|c| c.match_attribute.is_empty() && c.distinct_attribute.is_empty())
+        {
             return Err(failure(format!(
                 "claim {key}, constraint #{n}: empty constraint (unsupported constraint type?)"
             )));
@@ -100,7 +106,10 @@ impl Compiler {
 
     /// Returns a request for any one device of a class.
     pub fn any_device(&self, device_class_name: String) -> Result<Arc<Wish>, Rejection> {
-        let alternative = Alternative { device_class_name, ..Alternative::default() };
+        let alternative = Alternative {
+            device_class_name,
+            ..Alternative::default()
+        };
         self.wish(&Arc::default(), String::new(), None, &alternative)
     }
 

@@ -25,16 +25,31 @@ impl DynamicResources {
     pub(super) fn assume(&self, claim: &Arc<ResourceClaim>, solution: &Solution, node: &str) -> Reservation {
         let mut allocation = None;
         if claim.status.allocation.is_none() {
-            let held = solution.iter().filter(|(wish, _)| wish.is_of(claim) && !wish.admin_access);
-            let holds = held.map(|(wish, device)| Hold { device: device.id.clone(), share: wish.share(device) });
+            let held = solution
+                .iter()
+                .filter(|(wish, _)| wish.is_of(claim) && !wish.admin_access);
+            let holds = held.map(|(wish, device)| Hold {
+                device: device.id.clone(),
+                share: wish.share(device),
+            });
             self.inventory.ledger.lock().assume(&claim.metadata, holds.collect());
             allocation = Some(status::allocation(claim, solution, node, &self.features));
         }
-        Reservation { claim: claim.clone(), allocation, planned: None, created: OnceLock::new() }
+        Reservation {
+            claim: claim.clone(),
+            allocation,
+            planned: None,
+            created: OnceLock::new(),
+        }
     }
 
     /// Writes the reservations, and returns when their devices are ready.
-    pub(super) async fn bind_claims(&self, reservations: &[Reservation], pod: &PodInfo, node: &str) -> Result<(), String> {
+    pub(super) async fn bind_claims(
+        &self,
+        reservations: &[Reservation],
+        pod: &PodInfo,
+        node: &str,
+    ) -> Result<(), String> {
         let mut claims = Vec::new();
         for reservation in reservations {
             claims.push(self.write(reservation, pod).await?);
@@ -43,18 +58,25 @@ impl DynamicResources {
             return Ok(());
         };
         if let Some(events) = &self.events
-            && claims.iter().any(|claim| conditions.readiness(claim) != Readiness::Ready)
+            && claims
+                .iter()
+                .any(|claim| conditions.readiness(claim) != Readiness::Ready)
         {
             events.record(Event::waits_for_devices(pod, node)).await;
         }
-        futures::future::try_join_all(claims.iter().map(|claim| conditions.wait(claim))).await.map(drop)
+        futures::future::try_join_all(claims.iter().map(|claim| conditions.wait(claim)))
+            .await
+            .map(drop)
     }
 
     async fn write(&self, reservation: &Reservation, pod: &PodInfo) -> Result<Arc<ResourceClaim>, String> {
         let mut claim = &reservation.claim;
         if let Some(planned) = &reservation.planned {
             let created = planned.create(&self.writer, pod).await?;
-            self.inventory.ledger.lock().transfer(&claim.metadata, &created.metadata);
+            self.inventory
+                .ledger
+                .lock()
+                .transfer(&claim.metadata, &created.metadata);
             claim = reservation.created.get_or_init(|| created);
             extended_claim::write_pod_status(&self.writer, pod, planned.pod_status(claim)).await?;
         }
@@ -73,7 +95,12 @@ impl DynamicResources {
         };
         let key = claim.metadata.key();
         if let Err(error) = result {
-            tracing::warn!(claim = key, pod = pod.key(), error, "cannot remove the reservation of a ResourceClaim");
+            tracing::warn!(
+                claim = key,
+                pod = pod.key(),
+                error,
+                "cannot remove the reservation of a ResourceClaim"
+            );
         }
         if reservation.allocation.is_some() {
             let seen = self.claims.get(&key).map_or(u64::MAX, |claim| claim.metadata.version());

@@ -1,11 +1,11 @@
 //! Writes the status of ResourceClaims.
-use keelson_upstream::{Features, Gate, KubernetesVersion};
 use super::allocator::Solution;
 use super::inventory::Device;
 use super::kinds::ResourceClaim;
 use super::requests::Wish;
 use crate::framework::PodInfo;
 use crate::plugins::stored::{Writable, Writer};
+use keelson_upstream::{Features, Gate, KubernetesVersion};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -68,7 +68,10 @@ fn node_term(devices: &[&Device], node: &str) -> Option<Value> {
     let (mut fields, mut labels) = (Vec::new(), Vec::new());
     for device in devices {
         let nodes = device.nodes();
-        let terms = nodes.node_selector.as_ref().map_or(&[][..], |selector| &selector.node_selector_terms);
+        let terms = nodes
+            .node_selector
+            .as_ref()
+            .map_or(&[][..], |selector| &selector.node_selector_terms);
         // Alternative terms, which only a device can have, do not merge into one.
         if !nodes.node_name.is_empty() || device.spec().binds_to_node || terms.len() > 1 {
             let name = json!({"key": "metadata.name", "operator": "In", "values": [node]});
@@ -156,5 +159,8 @@ pub async fn delete(writer: &Writer, claim: Arc<ResourceClaim>) -> Result<(), St
     let patch = json!({"metadata": {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}});
     let claim = writer.update(claim, "", &|_| Ok(Some(patch.clone()))).await?;
     let options = json!({"preconditions": {"uid": claim.metadata.uid}});
-    writer.write(http::Method::DELETE, &claim.path(), options).await.map(drop)
+    writer
+        .write(http::Method::DELETE, &claim.path(), options)
+        .await
+        .map(drop)
 }

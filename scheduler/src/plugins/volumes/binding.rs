@@ -1,10 +1,9 @@
 //! VolumeBinding: keeps a pod near its volumes, and binds the claims that wait for their first consumer.
-use keelson_upstream::Gate;
-use crate::config::args::{Args, Point};
 use super::binder::{Binder, Reservation};
 use super::kinds::{CSIDriver, CSIStorageCapacity};
 use super::matching::{Choices, Demands};
 use super::{changes_own_claim, claims_of, frees_volumes, key_of, scoring};
+use crate::config::args::{Args, Point};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, Code, CycleState, Feasible, Handle, NodeInfo, Plugin, PodInfo, Rejection,
     Verdict,
@@ -13,6 +12,7 @@ use crate::plugins::stored::{changes_topology, not_owned, written};
 use async_trait::async_trait;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::ObjectExt;
+use keelson_upstream::Gate;
 use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,10 @@ impl VolumeBinding {
         VolumeBinding {
             binder: handle.shared(|| Binder::new(handle)),
             timeout: args.bind_timeout,
-            shape: handle.features.has(Gate::StorageCapacityScoring).then(|| shape.to_vec()),
+            shape: handle
+                .features
+                .has(Gate::StorageCapacityScoring)
+                .then(|| shape.to_vec()),
         }
     }
 
@@ -133,7 +136,10 @@ impl Plugin for VolumeBinding {
     }
 
     fn pre_score(&self, state: &mut CycleState, _: &PodInfo, _: &Cluster, _: &[Feasible]) -> bool {
-        self.shape.is_some() && state.read::<Demands>().is_some_and(|demands| !demands.waiting.is_empty())
+        self.shape.is_some()
+            && state
+                .read::<Demands>()
+                .is_some_and(|demands| !demands.waiting.is_empty())
     }
 
     fn score(&self, state: &CycleState, _: &PodInfo, node: &NodeInfo) -> i64 {

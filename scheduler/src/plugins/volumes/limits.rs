@@ -1,11 +1,11 @@
 //! NodeVolumeLimits: a CSI driver attaches only so many volumes to a node.
-use keelson_upstream::Gate;
 use super::kinds::{CSIDriver, CSINode, VolumeAttachment};
 use super::{Storage, changes_own_claim, claims_of, frees_volumes, key_of};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, Rejection, Store, Verdict,
 };
 use crate::plugins::stored::Index;
+use keelson_upstream::Gate;
 use keelson_volumes::{Claim, ClaimExt};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -115,9 +115,7 @@ impl Plugin for NodeVolumeLimits {
                 return Err(Rejection::unschedulable(NAME, message));
             }
         }
-        let Some(drivers) = installed
-            .filter(|node| node.limits().next().is_some())
-        else {
+        let Some(drivers) = installed.filter(|node| node.limits().next().is_some()) else {
             return Ok(());
         };
         let mut present: HashSet<_> = node.pods.iter().flat_map(|other| self.disks(other)).collect();

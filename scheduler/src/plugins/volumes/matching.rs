@@ -86,7 +86,10 @@ impl Waiting {
     /// Returns the storage from which a volume would be provisioned on a node.
     pub fn capacity_on(&self, node: &Node) -> Option<&Arc<CSIStorageCapacity>> {
         self.capacities.iter().flatten().find(|capacity| {
-            capacity.node_topology.as_ref().is_some_and(|topology| topology.matches(|key| node.labels.get(key)))
+            capacity
+                .node_topology
+                .as_ref()
+                .is_some_and(|topology| topology.matches(|key| node.labels.get(key)))
         })
     }
 }

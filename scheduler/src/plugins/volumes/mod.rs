@@ -4,8 +4,8 @@ pub mod binding;
 mod kinds;
 pub mod limits;
 mod matching;
-mod scoring;
 pub mod restrictions;
+mod scoring;
 pub mod zone;
 
 use super::stored::written;

@@ -7,7 +7,16 @@ use keelson_volumes::ClaimExt;
 use std::collections::HashMap;
 
 /// The shape that prefers the node with the most free storage.
-pub const DEFAULT_SHAPE: [Point; 2] = [Point { utilization: 0, score: 10 }, Point { utilization: 100, score: 0 }];
+pub const DEFAULT_SHAPE: [Point; 2] = [
+    Point {
+        utilization: 0,
+        score: 10,
+    },
+    Point {
+        utilization: 100,
+        score: 0,
+    },
+];
 
 /// The bytes of one storage class on a node.
 #[derive(Default)]
