@@ -1,7 +1,7 @@
 //! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
 //! flow control with the deadline, authorization. `crate::flow_control` explains what may hold a request back.
 
-use super::{Api, Peer, impersonate, metrics, pretty, resources, respond};
+use super::{Api, Peer, compression, impersonate, metrics, pretty, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
 use crate::flow_control::{QueueReport, heavy};
@@ -64,6 +64,7 @@ impl Api {
         let verb = metrics::verb(&info, request.headers());
         let began = Instant::now();
         let is_pretty = pretty::is_wanted(&info, request.headers());
+        let takes_gzip = compression::is_wanted(&info, request.headers(), &self.registry.features);
         let id = audit::identify(&mut request);
         let trail = self
             .audit
@@ -90,7 +91,7 @@ impl Api {
         if let Some(trail) = &trail {
             response = trail.clone().respond(response, chain.ending()).await;
         }
-        response = chain.prepare_body(response, is_pretty);
+        response = chain.prepare_body(response, is_pretty, takes_gzip);
         let headers = response.headers_mut();
         headers.insert(&audit::ID_HEADER, id);
         chain.queue_report.add_headers(headers);
@@ -105,8 +106,10 @@ impl Api {
 }
 
 impl FilterChain<'_> {
-    /// Indents a response if that is wanted, and charges it to its tenant. Every route's response passes here.
-    fn prepare_body(&self, mut response: Response<Body>, is_pretty: bool) -> Response<Body> {
+    /// Indents and compresses a response if that is wanted, and charges it to its tenant.
+    /// Every route's response passes here.
+    fn prepare_body(&self, mut response: Response<Body>, is_pretty: bool, takes_gzip: bool) -> Response<Body> {
+        let is_compressed = takes_gzip && compression::is_worthwhile(&response) && !self.is_aggregated();
         if let Some(tenant) = &self.recipient {
             if (response.status().as_u16() >= 400 || self.is_health_probe()) && tenant.has_no_room() {
                 return respond::without_body(response);
@@ -121,7 +124,14 @@ impl FilterChain<'_> {
         if is_pretty && self.is_own_document(&response) {
             response = pretty::indent(response, self.recipient.as_ref());
         }
+        if is_compressed {
+            response = compression::compress(response, self.recipient.as_ref());
+        }
         response
+    }
+
+    fn is_aggregated(&self) -> bool {
+        Aggregation::target(&self.api.registry.catalogue(), &self.info.path).is_some()
     }
 
     fn is_health_probe(&self) -> bool {
@@ -131,8 +141,7 @@ impl FilterChain<'_> {
     /// Whether the response is one document of this server, not a stream or the bytes of another server.
     fn is_own_document(&self, response: &Response<Body>) -> bool {
         let is_refused = response.status().as_u16() >= 400 && self.info.subresource != "proxy";
-        (is_refused || !self.info.is_long_running())
-            && Aggregation::target(&self.api.registry.catalogue(), &self.info.path).is_none()
+        (is_refused || !self.info.is_long_running()) && !self.is_aggregated()
     }
 
     fn ending(&self) -> Ending {
@@ -140,9 +149,7 @@ impl FilterChain<'_> {
             Ending::Panic
         } else if self.info.is_long_running() {
             Ending::Stream
-        } else if self.info.is_resource
-            && Aggregation::target(&self.api.registry.catalogue(), &self.info.path).is_none()
-        {
+        } else if self.info.is_resource && !self.is_aggregated() {
             Ending::Object
         } else {
             Ending::Opaque

@@ -6,6 +6,7 @@ mod batched_watch;
 pub(crate) mod body;
 mod chain;
 mod component_status;
+mod compression;
 mod connect;
 mod console;
 mod discovery;
