@@ -37,8 +37,11 @@ fn edit(level: Level, change: impl FnOnce(&mut Event)) {
 }
 
 /// Records the user whom the client impersonates.
-pub fn record_impersonation(user: &UserInfo) {
-    edit(Level::Metadata, |event| event.impersonated = Some(user.clone()));
+pub fn record_impersonation(user: &UserInfo, mode: Option<&'static str>) {
+    edit(Level::Metadata, |event| {
+        event.impersonated = Some(user.clone());
+        event.impersonation_mode = mode;
+    });
 }
 
 /// Records the decoded body, with its defaults. It also names the object of a create.

@@ -22,6 +22,8 @@ pub struct Event {
     verb: String,
     pub user: UserInfo,
     pub impersonated: Option<UserInfo>,
+    /// The constrained mode that allowed the impersonation.
+    pub impersonation_mode: Option<&'static str>,
     sources: Vec<IpAddr>,
     agent: String,
     object: Map<String, Value>,
@@ -163,6 +165,12 @@ impl Event {
             (
                 "impersonatedUser",
                 &self.impersonated.as_ref().map(user_json).and_then(text),
+            ),
+            (
+                "authenticationMetadata",
+                &self
+                    .impersonation_mode
+                    .and_then(|mode| text(json!({"impersonationConstraint": format!("impersonate:{mode}")}))),
             ),
             ("sourceIPs", &text(json!(self.sources))),
             ("userAgent", &optional(json!(self.agent))),

@@ -251,7 +251,7 @@ impl FilterChain<'_> {
 
     /// Returns the user as whom the request acts.
     async fn impersonate(&self, user: UserInfo, headers: &HeaderMap) -> Result<UserInfo, ApiError> {
-        let impersonation = impersonate::apply(&*self.api.access.authorizer, user, headers);
+        let impersonation = impersonate::apply(self.api, self.info, user, headers);
         self.filter_span("impersonation").around(impersonation).await
     }
 }
