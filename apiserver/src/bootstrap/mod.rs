@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 pub(crate) mod administrators;
 mod endpoints;
+pub(crate) mod identity;
 pub(crate) mod insight;
 pub mod keep;
 pub(crate) mod masters;

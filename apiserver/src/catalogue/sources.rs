@@ -119,7 +119,11 @@ impl Sources {
             .cloned()
         {
             let versions = groups.entry(group.into()).or_default();
-            if versions.iter().all(|(_, v)| v.name != name) {
+            // Another server's group is its alone, or clients that prefer the newest version would bypass it.
+            if versions
+                .iter()
+                .all(|(_, version)| version.name != name && (version.remote.is_none() || name != "v1"))
+            {
                 let version = Version {
                     name: name.into(),
                     kinds: Vec::new(),

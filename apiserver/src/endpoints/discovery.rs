@@ -132,7 +132,7 @@ pub fn respond(
     let answer = match parts.as_slice() {
         ["api"] | ["apis"] => {
             let core = parts == ["api"];
-            if let Some(version) = negotiate::aggregated_discovery(headers) {
+            if let Some(version) = negotiate::aggregated_discovery(headers, catalogue.features.version()) {
                 let content = format!("application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList");
                 let mut r = respond::bytes(200, &content, respond::json_text(&aggregated(catalogue, version, core)));
                 r.headers_mut()

@@ -3,6 +3,7 @@
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use keelson_machinery::status::ApiError;
+use keelson_upstream::KubernetesVersion;
 
 pub const JSON: &str = "application/json";
 pub const YAML: &str = "application/yaml";
@@ -168,7 +169,7 @@ pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Accept, ApiE
 }
 
 /// Whether the client takes aggregated discovery, and in which version (`v2`, `v2beta1`).
-pub fn aggregated_discovery(headers: &HeaderMap) -> Option<&'static str> {
+pub fn aggregated_discovery(headers: &HeaderMap, version: KubernetesVersion) -> Option<&'static str> {
     for m in accepted(headers) {
         if m.parameter("as") == "APIGroupDiscoveryList"
             && m.parameter("g") == "apidiscovery.k8s.io"
@@ -176,7 +177,8 @@ pub fn aggregated_discovery(headers: &HeaderMap) -> Option<&'static str> {
         {
             match m.parameter("v") {
                 "v2" => return Some("v2"),
-                "v2beta1" => return Some("v2beta1"),
+                // Upstream has removed it earlier, but released builds serve it.
+                "v2beta1" if version == KubernetesVersion::V1_35 => return Some("v2beta1"),
                 _ => {}
             }
         }

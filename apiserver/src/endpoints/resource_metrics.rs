@@ -3,7 +3,7 @@
 use super::negotiate::{self, Form, Include};
 use super::{list, respond};
 use crate::cacher::ListOptions;
-use crate::resource_metrics::{GROUP, Measured, ResourceMetrics, VERSION};
+use crate::resource_metrics::{GROUP, Measured, ResourceMetrics};
 use http::{HeaderMap, Response};
 use keelson_api_common::RequestInfo;
 use keelson_api_common::computed::Resource;
@@ -30,12 +30,13 @@ pub async fn serve(
         _ => None,
     };
     let answer = match (wanted.form, one) {
-        (Form::Table, _) => table(resource, &found, include),
-        (Form::Object, Some(one)) => typed(resource.kind, one.object.clone()),
+        (Form::Table, _) => table(&info.version, resource, &found, include),
+        (Form::Object, Some(one)) => typed(&info.version, resource.kind, one.object.clone()),
         (Form::PartialMetadata, Some(one)) => respond::partial(&one.object),
         (Form::Object, None) => {
             let items: Value = found.into_iter().map(|m| m.object).collect();
             typed(
+                &info.version,
                 &format!("{}List", resource.kind),
                 json!({"metadata": {}, "items": items}),
             )
@@ -65,13 +66,13 @@ fn selection(info: &RequestInfo) -> Result<ListOptions, ApiError> {
     })
 }
 
-fn typed(kind: &str, mut object: Value) -> Value {
+fn typed(version: &str, kind: &str, mut object: Value) -> Value {
     object["kind"] = kind.into();
-    object["apiVersion"] = format!("{GROUP}/{VERSION}").into();
+    object["apiVersion"] = format!("{GROUP}/{version}").into();
     object
 }
 
-fn table(resource: &Resource, found: &[Measured], include: Include) -> Value {
+fn table(version: &str, resource: &Resource, found: &[Measured], include: Include) -> Value {
     let columns = [
         ("Name", "name"),
         ("cpu", "quantity"),
@@ -88,7 +89,7 @@ fn table(resource: &Resource, found: &[Measured], include: Include) -> Value {
             Include::None => {}
             Include::Name => row["object"] = respond::name_only(object),
             Include::Metadata => row["object"] = respond::partial(object),
-            Include::Object => row["object"] = typed(resource.kind, object.clone()),
+            Include::Object => row["object"] = typed(version, resource.kind, object.clone()),
         }
         row
     };

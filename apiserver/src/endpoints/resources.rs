@@ -5,6 +5,7 @@ use super::route::no_route;
 use super::{Api, body, component_status, list, respond, watch, yaml};
 use keelson_api_common::RequestInfo;
 use keelson_kinds::decode::{Fields, Validation};
+use keelson_upstream::Gate;
 
 use crate::audit;
 use crate::flow_control::heavy;
@@ -66,6 +67,7 @@ impl Call<'_> {
                 field_manager: self.info.query.text("fieldManager").to_owned(),
                 field_validation: self.info.query.text("fieldValidation").to_owned(),
                 of_collection: self.info.verb == "deletecollection",
+                is_patch: self.info.verb == "patch",
                 delete: None,
             },
         }
@@ -451,7 +453,13 @@ impl Call<'_> {
         if q.get("orphanDependents").is_some() {
             o.orphan_dependents = Some(q.flag("orphanDependents"));
         }
+        o.ignores_read_errors = (tree[DeleteOptions::IGNORE_READ_ERRORS] == true
+            || q.flag(DeleteOptions::IGNORE_READ_ERRORS))
+            && self.api.registry.features.has(Gate::AllowUnsafeMalformedObjectDeletion);
         o.validate()?;
+        if self.info.verb == "deletecollection" {
+            o.validate_for_collection()?;
+        }
         let mut ask = self.ask(dry_run(self.info, Some(&tree))?);
         ask.options.delete = Some(Box::new(o.clone()));
         Ok((o, ask))
@@ -459,7 +467,15 @@ impl Call<'_> {
 
     async fn delete(&self, body: &[u8]) -> Result<Response<Body>, ApiError> {
         let (options, ask) = self.delete_options(body)?;
-        match self.api.registry.delete(&ask, &options).await? {
+        let deleted = if options.ignores_read_errors {
+            let mut attributes = self.info.attributes(self.user.clone());
+            attributes.verb = "unsafe-delete-ignore-read-errors".into();
+            self.api.authorize(attributes).await?;
+            Box::pin(self.api.registry.delete_unreadable(&ask)).await?
+        } else {
+            self.api.registry.delete(&ask, &options).await?
+        };
+        match deleted {
             Deleted::Marked(v) => {
                 // Upstream says "accepted" only to those who asked for dependents to go in the old way.
                 let code = if options.orphan_dependents == Some(false) {

@@ -10,7 +10,34 @@ use keelson_machinery::status::ApiError;
 use keelson_storage::encryption;
 use serde_json::Value;
 
+fn unreadable(request: &WriteRequest, stored: keelson_storage::KeyValue, why: &str) -> Current {
+    Current {
+        value: placeholder(&request.resource, &stored, why),
+        revision: stored.mod_revision,
+        bytes: stored.value,
+        is_stale: false,
+        is_cached: false,
+    }
+}
+
 impl Registry {
+    /// Deletes an object that cannot be decoded or decrypted, without admission. A readable object is left alone.
+    pub async fn delete_unreadable(&self, request: &WriteRequest) -> Result<Deleted, ApiError> {
+        let conflict = |why| ApiError::conflict(&request.resource.group, &request.resource.plural, &request.name, why);
+        let (stored, _) = self.storage.get(&request.key()).await.map_err(storage_error)?;
+        let stored = stored.ok_or_else(|| request.not_found())?;
+        if encryption::require_plain(&stored).is_ok() && stored::check(&request.resource, &stored.value).is_ok() {
+            return Err(conflict(
+                "unsafe deletion is not allowed because the object is decodable from storage",
+            ));
+        }
+        let current = unreadable(request, stored, "it cannot be read");
+        self.remove(request, &current)
+            .await?
+            .ok_or_else(|| conflict("the object has been modified"))?;
+        Ok(Deleted::Gone(current.value))
+    }
+
     /// Deletes an object that could not be read with `error`, which is returned unless the stored value is damaged. It
     /// goes at once: neither its finalizers nor its grace period are known. `None` when the race was lost.
     pub(super) async fn delete_damaged(
@@ -26,13 +53,7 @@ impl Registry {
         let Err(why) = stored::check(&ask.resource, &kv.value) else {
             return Err(error);
         };
-        let current = Current {
-            value: placeholder(&ask.resource, &kv, &why.to_string()),
-            revision: kv.mod_revision,
-            bytes: kv.value,
-            is_stale: false,
-            is_cached: false,
-        };
+        let current = unreadable(ask, kv, &why.to_string());
         // A client may know the uid of the last readable version, which nothing here can confirm.
         let mut options = options.clone();
         options.uid.take_if(|_| meta::uid(&current.value).is_empty());

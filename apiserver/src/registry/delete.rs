@@ -29,13 +29,31 @@ pub enum Deleted {
 }
 
 impl Registry {
+    /// Returns the error for the deletion of an object that does not exist. A worker may delete its own Node, and only
+    /// admission keeps it from the others, so it must not learn from the error which of them exist.
+    async fn error_for_missing(&self, request: &WriteRequest) -> ApiError {
+        if request.resource.is("", "nodes")
+            && keelson_auth::node::name_of(&request.user).is_some_and(|own| own != request.name)
+        {
+            let node = serde_json::json!({"metadata": {"name": request.name}});
+            if let Err(refusal) = self
+                .admit_whole(request, Operation::Delete, &mut Value::Null, Some(&node))
+                .await
+            {
+                return refusal;
+            }
+        }
+        request.not_found()
+    }
+
     pub async fn delete(&self, ask: &WriteRequest, options: &DeleteOptions) -> Result<Deleted, ApiError> {
         if options.policy().is_none() && ask.resource.is("batch", "jobs") {
             ask.warnings.add([JOB_ORPHANS_PODS.to_owned()]);
         }
         for _ in 0..RACE_RETRIES_MAX {
             let current = match self.current(ask).await {
-                Ok(current) => current.ok_or_else(|| ask.not_found())?,
+                Ok(Some(current)) => current,
+                Ok(None) => return Err(Box::pin(self.error_for_missing(ask)).await),
                 Err(error) => match self.delete_damaged(ask, options, error).await? {
                     Some(done) => return Ok(done),
                     None => continue,

@@ -137,6 +137,10 @@ impl Server {
             start_fairness(&api, &tasks, &stop),
             acquire(lease.as_deref())
         )?;
+        if options.features.has(keelson_upstream::Gate::APIServerIdentity) {
+            let identity = bootstrap::identity::IdentityLease::acquire(api.registry.clone()).await;
+            tasks.spawn(stop.clone().run_until_cancelled_owned(identity.run()));
+        }
         let objects = api.registry.objects();
         let client_ca = options.client_ca.clone();
         tasks.spawn(bootstrap::keep::run(objects, wanted, client_ca, stop.clone()));

@@ -131,7 +131,7 @@ fn volumes() {
 
 #[test]
 fn resources_of_the_whole_pod() {
-    let got = defaulted(
+    let mut got = defaulted(
         "",
         "v1",
         "Pod",
@@ -143,6 +143,7 @@ fn resources_of_the_whole_pod() {
         "initContainers": [{"name": "s", "restartPolicy": "Always", "resources": {"requests": {"cpu": "50m"}}},
             {"name": "i", "resources": {"requests": {"cpu": "1"}}}]}}),
     );
+    super::apply_pod_resources(&mut got, &Default::default());
     assert_eq!(
         got["spec"]["resources"],
         json!({"limits": {"memory": "2Gi", "hugepages-2Mi": "4Mi"},
