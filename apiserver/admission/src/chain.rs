@@ -5,6 +5,7 @@ use super::{
     limit_ranger, namespace, node, optional, owner_references, pod, pod_resize, pod_security, quota, runtime_class,
     service_account, signers, storage, toleration_restriction, topology, workers,
 };
+use keelson_api_common::reload::Reloader;
 use keelson_auth::Authorizer;
 use keelson_auth::rbac::Rbac;
 use keelson_kinds::objects::{Caches, Objects};
@@ -219,8 +220,9 @@ impl Chain {
         caches: &Arc<dyn Caches>,
         dialer: &Dialer,
         options: &ChainOptions,
+        reloader: &Reloader,
     ) -> Result<Self, ApiError> {
-        self.dynamic = Some(Dynamic::start(caches, dialer, self.authorizer.clone(), options).await?);
+        self.dynamic = Some(Dynamic::start(caches, dialer, self.authorizer.clone(), options, reloader).await?);
         Ok(self)
     }
 

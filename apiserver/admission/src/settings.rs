@@ -22,6 +22,8 @@ pub struct Settings {
     pub(super) tolerations: toleration_restriction::Configuration,
     pub(super) mutating_credentials: Credentials,
     pub(super) validating_credentials: Credentials,
+    /// The `staticManifestsDir` of each plugin that has one.
+    pub(super) manifest_directories: BTreeMap<String, PathBuf>,
 }
 
 #[derive(Deserialize)]
@@ -42,8 +44,11 @@ struct Section {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct WebhookConfiguration {
+struct DynamicConfiguration {
+    #[serde(default)]
     kube_config_file: PathBuf,
+    #[serde(default)]
+    static_manifests_dir: PathBuf,
 }
 
 impl Settings {
@@ -67,8 +72,15 @@ impl Settings {
             None => config_file::tree(&config_file::contents(&folder.join(&section.path))?)?,
         };
         match section.name.as_str() {
-            "MutatingAdmissionWebhook" => self.mutating_credentials = credentials(&configuration)?,
-            "ValidatingAdmissionWebhook" => self.validating_credentials = credentials(&configuration)?,
+            "MutatingAdmissionWebhook" => {
+                self.mutating_credentials = self.add_dynamic(&section.name, &configuration)?
+            }
+            "ValidatingAdmissionWebhook" => {
+                self.validating_credentials = self.add_dynamic(&section.name, &configuration)?
+            }
+            "MutatingAdmissionPolicy" | "ValidatingAdmissionPolicy" => {
+                self.add_dynamic(&section.name, &configuration)?;
+            }
             "ResourceQuota" if !items(&configuration["limitedResources"]).is_empty() => {
                 return Err("limitedResources are not supported".into());
             }
@@ -88,6 +100,24 @@ impl Settings {
         }
         self.configurations.insert(section.name, configuration);
         Ok(())
+    }
+
+    /// Reads the section of a plugin for webhooks or policies, and returns the credentials that it names.
+    fn add_dynamic(&mut self, plugin: &str, configuration: &Value) -> Result<Credentials, String> {
+        let policy_kind = format!("{plugin}Configuration");
+        let (kind, version) = match configuration["kind"].as_str() {
+            _ if plugin.ends_with("Policy") => (policy_kind.as_str(), VERSION),
+            Some("WebhookAdmission") => ("WebhookAdmission", "apiserver.config.k8s.io/v1alpha1"),
+            _ => ("WebhookAdmissionConfiguration", VERSION),
+        };
+        let file: DynamicConfiguration = config_file::from_value(configuration.clone(), kind, &[version])?;
+        if let Some(directory) = absolute_path("staticManifestsDir", file.static_manifests_dir)? {
+            self.manifest_directories.insert(plugin.to_owned(), directory);
+        }
+        match absolute_path("kubeConfigFile", file.kube_config_file)? {
+            Some(path) => Credentials::read(&path),
+            None => Ok(Credentials::default()),
+        }
     }
 
     /// Fails if an enabled plugin lacks its configuration, or cannot use it.
@@ -124,16 +154,15 @@ impl Settings {
     }
 }
 
-fn credentials(configuration: &Value) -> Result<Credentials, String> {
-    let (kind, version) = match configuration["kind"].as_str() {
-        Some("WebhookAdmission") => ("WebhookAdmission", "apiserver.config.k8s.io/v1alpha1"),
-        _ => ("WebhookAdmissionConfiguration", VERSION),
-    };
-    let WebhookConfiguration { kube_config_file } = config_file::from_value(configuration.clone(), kind, &[version])?;
-    if !kube_config_file.is_absolute() {
+/// Returns the path unless it is empty, and fails if it is relative.
+fn absolute_path(field: &str, path: PathBuf) -> Result<Option<PathBuf>, String> {
+    if path.as_os_str().is_empty() {
+        return Ok(None);
+    }
+    if !path.is_absolute() {
         return Err(format!(
-            "kubeConfigFile: Invalid value: {kube_config_file:?}: must be an absolute file path"
+            "{field}: Invalid value: {path:?}: must be an absolute file path"
         ));
     }
-    Credentials::read(&kube_config_file)
+    Ok(Some(path))
 }

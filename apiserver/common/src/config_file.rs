@@ -21,7 +21,7 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8], kind: &str, api_versions: &[&str
 pub fn from_value<T: DeserializeOwned>(mut document: Value, kind: &str, api_versions: &[&str]) -> Result<T, String> {
     take_type(&mut document, kind, api_versions)?;
     drop_nulls(&mut document);
-    serde_json::from_value(document).map_err(|e| format!("strict decoding error: {e}"))
+    serde_path_to_error::deserialize(document).map_err(|e| format!("strict decoding error: {e}"))
 }
 
 /// Reads a file of bounded size.

@@ -2,7 +2,7 @@
 use crate::config_file;
 use futures::future::BoxFuture;
 use keelson_metrics::Registry;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -13,7 +13,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Puts the contents of a file in force.
-pub type Apply = Box<dyn Fn(Vec<u8>) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+pub type Apply<T = Vec<u8>> = Box<dyn Fn(T) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// Follows files until the server stops.
 pub struct Reloader {
@@ -23,7 +23,19 @@ pub struct Reloader {
 
 impl Reloader {
     /// Calls `apply` whenever the file differs from `in_force`, and counts the outcomes in `metric`.
-    pub fn follow(&self, path: PathBuf, mut in_force: Vec<u8>, metric: &'static str, apply: Apply) {
+    pub fn follow(&self, path: PathBuf, in_force: Vec<u8>, metric: &'static str, apply: Apply) {
+        self.follow_with(config_file::contents, path, in_force, metric, apply);
+    }
+
+    /// Does what [`Reloader::follow`] does for anything that `read_contents` reads, such as a directory.
+    pub fn follow_with<T: Clone + PartialEq + Send + 'static>(
+        &self,
+        read_contents: fn(&Path) -> Result<T, String>,
+        path: PathBuf,
+        mut in_force: T,
+        metric: &'static str,
+        apply: Apply<T>,
+    ) {
         let reloads = self
             .metrics
             .counters(metric, "Reloads of the configuration file.", &["status"]);
@@ -31,13 +43,13 @@ impl Reloader {
             let (mut refused, mut refused_at) = (None, Instant::now());
             loop {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                let read = config_file::contents(&path);
+                let read = read_contents(&path);
                 let is_refused = refused.as_ref() == Some(&read) && refused_at.elapsed() < RETRY_INTERVAL;
                 if is_refused || read.as_ref() == Ok(&in_force) {
                     continue;
                 }
                 tokio::time::sleep(SETTLE_TIME).await;
-                if config_file::contents(&path) != read {
+                if read_contents(&path) != read {
                     continue;
                 }
                 let applied = match read.clone() {

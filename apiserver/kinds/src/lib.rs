@@ -71,6 +71,7 @@ mod workloads;
 
 pub use api_service::local_condition;
 pub use kind::{Kind, Name, Representation, Subresource, built_in, find, served};
+pub use webhooks::STATIC_SUFFIX;
 
 /// Context of a write.
 pub struct Context<'a> {
@@ -208,6 +209,9 @@ pub fn validate_create(c: &Context<'_>, object: &Value) -> Errors {
     let s = c.resource.strategy();
     let mut errors = s.validate_metadata(c, object, None);
     s.validate(c, &Field::root_with(&c.features, object), &mut errors);
+    if c.resource.group == "admissionregistration.k8s.io" && c.features.has(Gate::ManifestBasedAdmissionControlConfig) {
+        webhooks::unreserved_name(&Field::root(object).at("metadata").at("name"), &mut errors);
+    }
     errors
 }
 

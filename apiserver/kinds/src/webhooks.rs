@@ -4,6 +4,7 @@ use super::field::{Errors, Field};
 use super::policy_expressions::compile;
 use super::{Context, Strategy, meta, names};
 use keelson_cel::admission::{Compiler, Purpose};
+use keelson_upstream::Gate;
 use std::collections::HashSet;
 
 /// Versions of the reviews that this server can send.
@@ -31,8 +32,53 @@ impl Strategy for WebhookConfiguration {
             }
         }
     }
+    fn warnings(
+        &self,
+        context: &Context<'_>,
+        object: &serde_json::Value,
+        _old: Option<&serde_json::Value>,
+    ) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !context.features.has(Gate::ExcludeAdmissionWebhookVirtualResources) {
+            return warnings;
+        }
+        let is_review = |group: &str| matches!(group, "authentication.k8s.io" | "authorization.k8s.io");
+        let reviews: Vec<_> = crate::served(&context.features)
+            .filter(|kind| is_review(&kind.group))
+            .collect();
+        for (webhook_index, webhook) in Field::root(object).at("webhooks").items().enumerate() {
+            for (rule_index, rule) in webhook.at("rules").items().enumerate() {
+                let lists = |list: &str, name: &str| rule.at(list).items().any(|item| item.text() == name);
+                for kind in reviews
+                    .iter()
+                    .filter(|kind| lists("apiGroups", &kind.group) && lists("resources", &kind.plural))
+                {
+                    warnings.push(format!(
+                        "webhooks[{webhook_index}].rules[{rule_index}]: {}.{} is excluded from admission webhooks; \
+                         this rule will have no effect",
+                        kind.plural, kind.group
+                    ));
+                }
+            }
+        }
+        warnings
+    }
     fn allow_unconditional_update(&self) -> bool {
         false
+    }
+}
+
+/// The end of the names of webhook configurations, policies and bindings that come from files.
+pub const STATIC_SUFFIX: &str = ".static.k8s.io";
+
+/// Refuses a name that only a file may give.
+pub fn unreserved_name(name: &Field, errors: &mut Errors) {
+    if name.text().ends_with(STATIC_SUFFIX) {
+        let why = format!(
+            "names ending with {STATIC_SUFFIX:?} are reserved for static manifest-based configurations and cannot be \
+             managed via the API"
+        );
+        name.invalid(&why, errors);
     }
 }
 

@@ -89,13 +89,16 @@ pub(super) async fn compose(
         .restricting_workers(objects.clone(), &caches, &plugins)
         .map_err(|e| failed("restrict workers")(&e))?;
     let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints);
-    let chain = chain.with_dynamic(&caches, &dialer, &plugins).await;
+    let chain = chain.with_dynamic(&caches, &dialer, &plugins, &reloader).await;
     registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
     let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
         .map_err(|e| failed("set up the way to kubelets")(&e))?;
     if options.kubelet.serves_resource_metrics {
         use crate::resource_metrics::{GROUP, RESOURCES, VERSION};
         registry.serve(|sources| sources.computed.push(([GROUP, VERSION], RESOURCES.iter().collect())));
+        if options.features.version() >= keelson_upstream::KubernetesVersion::V1_37 {
+            registry.serve(|sources| sources.computed.push(([GROUP, "v1"], RESOURCES.iter().collect())));
+        }
     }
     let mut authentication = Authentication::new(tokens.clone())
         .with_static_tokens(users)

@@ -1,8 +1,9 @@
-//! Admission that is configured through the API: webhooks, and policies in CEL.
+//! Admission that is configured through the API or by files: webhooks, and policies in CEL.
 //!
 //! `store` follows the configuration, `matching` selects what applies, and a `review` holds what they all see of one
 //! request. A phase works on one snapshot of the configuration and holds no lock. Without webhooks and policies, a phase
 //! costs one atomic load.
+mod manifests;
 mod matching;
 mod metrics;
 mod mutating_policy;
@@ -17,6 +18,7 @@ mod webhook;
 
 use super::{ChainOptions, Request};
 use keelson_api_common::opaque::Opaque;
+use keelson_api_common::reload::Reloader;
 use keelson_auth::Authorizer;
 use keelson_kinds::objects::Caches;
 use keelson_machinery::status::ApiError;
@@ -45,11 +47,16 @@ impl Dynamic {
         dialer: &Dialer,
         authorizer: Arc<dyn Authorizer>,
         options: &ChainOptions,
+        reloader: &Reloader,
     ) -> Result<Self, ApiError> {
+        let store = Store::start(&**caches, dialer, options).await?;
+        store
+            .follow_manifests(options, reloader)
+            .map_err(ApiError::bad_request)?;
         Ok(Dynamic {
             caches: Arc::downgrade(caches),
             authorizer,
-            store: Opaque::new(Store::start(&**caches, dialer, options).await?),
+            store: Opaque::new(store),
             metrics: Metrics::new(&dialer.metrics),
         })
     }
