@@ -12,6 +12,7 @@ mod interner;
 mod log_file;
 pub mod log_level;
 pub mod secret;
+pub mod service_manager;
 mod sweep;
 mod text;
 mod watched;

@@ -6,14 +6,12 @@ use keelson_print::println;
 use keelson_process::tool;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::fs;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The variable that names where a service reports its state.
-pub const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
+pub use keelson_stdx::service_manager::NOTIFY_SOCKET;
+
 /// The exit code after which systemd does not start the service again.
 pub const EXIT_FOR_GOOD: u8 = 78;
 /// The time of all pods together when the machine shuts down.
@@ -82,14 +80,7 @@ pub fn is_service() -> bool {
 
 /// Sends `KEY=VALUE` to the service manager, if there is one (sd_notify(3)).
 pub fn notify(assignment: &str) {
-    let Ok(target) = std::env::var(NOTIFY_SOCKET) else {
-        return;
-    };
-    let address = match target.strip_prefix('@') {
-        Some(name) => SocketAddr::from_abstract_name(name),
-        None => SocketAddr::from_pathname(&target),
-    };
-    if let Err(error) = address.and_then(|to| UnixDatagram::unbound()?.send_to_addr(assignment.as_bytes(), &to)) {
+    if let Err(error) = keelson_stdx::service_manager::notify(assignment) {
         tracing::warn!(%error, "notify systemd");
     }
 }
