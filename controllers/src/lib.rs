@@ -41,6 +41,8 @@ mod resourcequota;
 mod rootca;
 mod serviceaccount;
 mod servicecidr;
+#[cfg(test)]
+mod stale_cache_tests;
 mod statefulset;
 mod storagemigration;
 mod storageversiongc;

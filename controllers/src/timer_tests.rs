@@ -80,3 +80,13 @@ async fn the_toleration_of_a_pod() {
     let pod = json!({"spec": {"nodeName": "tainted", "tolerations": [toleration]}});
     check(crate::tainteviction::run, "pods", pod).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_cleanup_of_a_pod_certificate_request() {
+    check(
+        crate::certificates::pod_request_cleaner::run,
+        "podcertificaterequests",
+        json!({}),
+    )
+    .await;
+}

@@ -4,7 +4,8 @@
 //! therefore waits until its expectations are met, or [`EXPECTATIONS_MAX`] has passed, which means events were lost.
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// After this long an expectation no longer holds a controller back.
 pub const EXPECTATIONS_MAX: Duration = Duration::from_secs(5 * 60);
@@ -61,16 +62,28 @@ impl Expectations {
     pub fn forget(&self, owner: &str) {
         self.by_owner.lock().remove(owner);
     }
-    /// `None` when the controller may act, else when it may at the latest.
-    pub fn pending(&self, owner: &str) -> Option<Duration> {
-        let mut m = self.by_owner.lock();
-        let e = m.get(owner)?;
-        let left = EXPECTATIONS_MAX.checked_sub(e.since.elapsed()).filter(|d| !d.is_zero());
-        if (e.creations == 0 && e.deletions.is_empty()) || left.is_none() {
-            m.remove(owner);
+    /// Returns whether `owner` still waits for an event, although its time is over.
+    pub fn is_overdue(&self, owner: &str) -> bool {
+        self.time_left(owner).is_some_and(|time| time.is_zero())
+    }
+
+    /// Returns how much longer `owner` waits for events, or `None` if it has seen all.
+    pub fn time_left(&self, owner: &str) -> Option<Duration> {
+        let mut by_owner = self.by_owner.lock();
+        let expected = by_owner.get(owner)?;
+        if expected.creations == 0 && expected.deletions.is_empty() {
+            by_owner.remove(owner);
             return None;
         }
-        left
+        Some(EXPECTATIONS_MAX.saturating_sub(expected.since.elapsed()))
+    }
+
+    /// `None` when the controller may act, else when it may at the latest.
+    pub fn pending(&self, owner: &str) -> Option<Duration> {
+        if self.is_overdue(owner) {
+            self.forget(owner);
+        }
+        self.time_left(owner)
     }
 }
 

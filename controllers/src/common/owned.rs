@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
 use keelson_client::events::object_ref;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Api, Event, ObjectExt, Store, WorkQueue};
+use keelson_client::{Api, Event, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -30,6 +30,8 @@ const BATCH_PER_READ: u32 = 20;
 const BATCH_MAX: Duration = Duration::from_secs(10);
 /// Timers cannot wait for less than this.
 const BATCH_MIN: Duration = Duration::from_millis(1);
+/// How often a cache that lacks the controller's own writes is compared with the API server.
+const STALE_CACHE_RECHECK: Duration = Duration::from_secs(30);
 /// How often an object is looked at again while it, or one that it depends on, cannot be read.
 pub const UNREADABLE_RECHECK: Duration = Duration::from_secs(10);
 
@@ -175,8 +177,15 @@ impl<O: Owner> Owned<O> {
                 reconciled: Instant::now(),
             })
             .reconciled = Instant::now();
+        if self.expectations.is_overdue(&key) {
+            // Either an event was lost, or the cache is stale and acting on it would create or delete a second time.
+            if !self.is_cache_current(&owner, &selector).await? {
+                return Ok(Some(STALE_CACHE_RECHECK));
+            }
+            self.expectations.forget(&key);
+        }
         // Read before the children are: otherwise a child that arrives in between would be created twice.
-        let expectations_met = self.expectations.pending(&key).is_none();
+        let expectations_met = self.expectations.time_left(&key).is_none();
         let look = Look {
             key,
             owner,
@@ -187,7 +196,28 @@ impl<O: Owner> Owned<O> {
         if let Some(tracked) = self.tracked.lock().get_mut(&look.key) {
             tracked.reconciled = Instant::now();
         }
-        Ok(outcome?.into_iter().chain(self.expectations.pending(&look.key)).min())
+        Ok(outcome?.into_iter().chain(self.expectations.time_left(&look.key)).min())
+    }
+
+    /// Returns whether the cache has the same active children of `owner` as the API server.
+    async fn is_cache_current(&self, owner: &O, selector: &Selector) -> Result<bool, Error> {
+        let is_active = |child: &&O::Child| {
+            let is_controlled = controller_of(child.metadata()).is_some_and(|controller| controller.uid == owner.uid());
+            is_controlled && !child.is_deleting() && selector.matches_map(child.metadata().labels.as_ref())
+        };
+        let stored = self
+            .api::<O::Child>(owner)
+            .list(&ListParams::labels(selector.to_string()))
+            .await?;
+        let cached = self.controlled_by(owner);
+        let stored_uids: HashSet<&str> = stored.items.iter().filter(is_active).map(ObjectExt::uid).collect();
+        Ok(stored_uids
+            == cached
+                .iter()
+                .map(Arc::as_ref)
+                .filter(is_active)
+                .map(ObjectExt::uid)
+                .collect())
     }
 
     /// An old version of the owner would undo the user's change, and a child that is missed would be created again.

@@ -17,6 +17,7 @@ pub use options::AutoscalerOptions;
 use crate::common::keyed::{Reconcile, serve};
 use crate::common::scale::Scales;
 use crate::common::untyped::{Resource, field};
+use crate::common::written::Written;
 use crate::common::{Context, Error, Outcome, key};
 use api::{Spec, Status};
 use behavior::History;
@@ -35,6 +36,7 @@ use std::sync::Arc;
 const AUTOSCALERS: Resource = Resource("autoscaling", "v2", "horizontalpodautoscalers");
 
 struct Controller {
+    written: Written,
     ctx: Context,
     autoscalers: Store<DynamicObject>,
     pods: Store<SlimPod>,
@@ -70,6 +72,7 @@ pub async fn run(ctx: Context) {
         scales: Scales::new(ctx.client.clone()),
         selectors: Mutex::default(),
         memory: Mutex::default(),
+        written: Written::default(),
     };
     pods.wait_synced().await;
     serve(&ctx, &queue, controller).await;
@@ -90,6 +93,14 @@ fn reference(autoscaler: &DynamicObject) -> ObjectReference {
 
 impl Reconcile for Controller {
     async fn reconcile(&self, key: &str) -> Outcome {
+        if self
+            .autoscalers
+            .get(key)
+            .is_some_and(|object| self.written.is_behind(&object.metadata))
+        {
+            return Ok(Some(self.ctx.options.autoscaler.sync_period));
+        }
+        self.written.forget(key);
         let memory = self.memory.lock().remove(key);
         let Some(object) = self.autoscalers.get(key) else {
             self.selectors.lock().remove(key);
@@ -120,6 +131,7 @@ impl Reconcile for Controller {
             && let Err(error) = AUTOSCALERS
                 .replace_status(&self.ctx.client, &object, json!(evaluation.status))
                 .await
+                .map(|written| self.written.note(&written.metadata))
             && !error.is_not_found()
         {
             evaluation.warn("FailedUpdateStatus", error.to_string());

@@ -3,10 +3,12 @@
 use super::{BY_CLAIM, claim_keys, uses};
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_later, enqueue_own, serve};
 use crate::common::untyped::Resource;
-use crate::common::{Context, Error, Outcome, pods};
+use crate::common::{Context, Error, Outcome, conditions, pods};
 use keelson_client::{Api, Client, DynamicObject, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_pods::slim::SlimPod;
+use keelson_upstream::Gate;
 use keelson_volumes::{Claim, ClaimExt, Volume};
+use serde_json::json;
 
 const ATTRIBUTES_CLASSES: Resource = Resource("storage.k8s.io", "v1", "volumeattributesclasses");
 const BY_ATTRIBUTES_CLASS: &str = "attributes-class";
@@ -31,6 +33,7 @@ pub async fn run_claims(ctx: Context) {
         client: ctx.client.clone(),
         claims: claims.store(),
         pods: pods.store(),
+        reports_use: ctx.options.features.has(Gate::PersistentVolumeClaimUnusedSinceTime),
     };
     serve(&ctx, &queue, controller).await;
 }
@@ -39,6 +42,7 @@ struct Claims {
     client: Client,
     claims: Store<Claim>,
     pods: Store<SlimPod>,
+    reports_use: bool,
 }
 
 /// A pod that has shut down lets go of its ephemeral claims: in a foreground deletion it waits for them in turn.
@@ -47,11 +51,48 @@ fn holds(pod: &SlimPod, claim: &Claim) -> bool {
     !pods::node_name(pod).is_empty() && uses(pod, claim).any(|v| v.ephemeral.is_none() || !shut_down)
 }
 
+impl Claims {
+    /// Keeps the condition `Unused` of a bound claim current. Its time says since when no pod has used the claim.
+    async fn report_use(&self, key: &str) -> Outcome {
+        let is_reported = |claim: &Claim| self.reports_use && !claim.is_deleting() && claim.phase() == "Bound";
+        let Some(claim) = self.claims.get(key).filter(|claim| is_reported(claim)) else {
+            return Ok(None);
+        };
+        let users = self.pods.by_index(BY_CLAIM, key);
+        let is_used = users
+            .iter()
+            .any(|pod| !pods::is_terminal(pod) && uses(pod, &claim).next().is_some());
+        let condition = if is_used {
+            conditions::new(
+                "Unused",
+                false,
+                "PodUsingPVC",
+                "A pod is currently referencing this PVC",
+            )
+        } else {
+            conditions::new(
+                "Unused",
+                true,
+                "NoPodsUsingPVC",
+                "No pods are currently referencing this PVC",
+            )
+        };
+        let mut status = json!(claim.status);
+        if conditions::find(&status, "Unused")["status"] == condition["status"] {
+            return Ok(None);
+        }
+        conditions::set(&mut status, condition);
+        let mut claim = Claim::clone(&claim);
+        claim.status = serde_json::from_value(status).map_err(|error| Error::Other(format!("{key}: {error}")))?;
+        done(Api::all(self.client.clone()).replace_status(claim.name(), &claim).await)
+    }
+}
+
 impl Reconcile for Claims {
     async fn reconcile(&self, key: &str) -> Outcome {
         let in_use = |claim: &Claim| self.pods.by_index(BY_CLAIM, key).iter().any(|p| holds(p, claim));
         let Some(claim) = plan(self.claims.get(key).as_deref(), "kubernetes.io/pvc-protection", in_use) else {
-            return Ok(None);
+            return self.report_use(key).await;
         };
         if claim.is_deleting() {
             // The cache may not show a pod that was just scheduled.
