@@ -9,6 +9,10 @@ fn each(list: &mut Value) -> impl Iterator<Item = &mut Value> {
 }
 
 pub fn extend(seed: u64, case: &mut Value) {
+    // If budgets overlap, the victims of 1.37 depend on the order in which it happens to list them.
+    if let Some(budgets) = case["poddisruptionbudgets"].as_array_mut() {
+        budgets.truncate(1);
+    }
     let dice = &Dice::new(!seed);
     let pod = &mut case["pod"]["spec"];
     pod["containers"][0]["restartPolicyRules"] = dice.some(5, 1, |_| json!({"action": "RestartAllContainers"}));
@@ -98,6 +102,12 @@ fn add_partitions(dice: &Dice, case: &mut Value) {
 
 fn add_extended_resources(dice: &Dice, case: &mut Value) {
     case["deviceclasses"][0]["spec"]["extendedResourceName"] = "example.com/gpu".into();
+    // kube-scheduler 1.37.3 crashes if it has to balance a resource that a DeviceClass provides.
+    for plugin in each(&mut case["config"]["profiles"][0]["pluginConfig"]) {
+        if plugin["name"] == "NodeResourcesBalancedAllocation" {
+            plugin["args"] = json!({});
+        }
+    }
     let pod = &mut case["pod"]["spec"];
     if dice.chance(70) {
         pod["resourceClaims"].take();

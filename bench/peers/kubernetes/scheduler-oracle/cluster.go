@@ -100,6 +100,7 @@ func newCluster(ctx context.Context, t *testCase) *cluster {
 		run.WithClientSet(client),
 		run.WithInformerFactory(all),
 		run.WithSnapshotSharedLister(c.snapshot),
+		withSnapshotForPreemption(c.snapshot),
 		run.WithPodNominator(c),
 		run.WithParallelism(1),
 		run.WithSharedDRAManager(dynamicresources.NewDRAManager(ctx, claims, devices, all)),
@@ -122,6 +123,12 @@ func newCluster(ctx context.Context, t *testCase) *cluster {
 	fill(all.Storage().V1().CSIStorageCapacities(), t.CSIStorageCapacities)
 	fill(all.Storage().V1().VolumeAttachments(), t.VolumeAttachments)
 	fill(all.Resource().V1().DeviceClasses(), t.DeviceClasses)
+	if features.EnableDRAExtendedResource {
+		resolver := c.plugins.SharedDRAManager().DeviceClassResolver().(interface{ OnAdd(any, bool) })
+		for _, class := range t.DeviceClasses {
+			resolver.OnAdd(class, true)
+		}
+	}
 	fill(all.Resource().V1().ResourceSlices(), t.ResourceSlices)
 	return c
 }
