@@ -91,6 +91,10 @@ pub struct Access {
     pub audiences: Vec<String>,
     /// Whether the token that pods have by default lives for a year, with a warning after the hour.
     pub extends_tokens: bool,
+    /// The longest lifetime that a TokenRequest gets.
+    pub token_lifetime_max: Option<Duration>,
+    /// The socket of a program that signs tokens, in place of the key files.
+    pub token_signer_socket: Option<String>,
     /// Names of admission plugins that do not run, of [`PLUGINS`](keelson_admission::PLUGINS).
     pub disabled_plugins: Vec<String>,
     /// Optional admission plugins, and the configuration of plugins.
@@ -115,6 +119,8 @@ impl Default for Access {
             former_issuers: Vec::new(),
             audiences: Vec::new(),
             extends_tokens: true,
+            token_lifetime_max: None,
+            token_signer_socket: None,
             disabled_plugins: Vec::new(),
             admission: Default::default(),
             toleration_seconds: [300, 300],

@@ -295,8 +295,9 @@ fn plumbing_exists_once() {
 
 /// The files that charge a series to the cluster although its labels do not stand in the code, and why no tenant can
 /// choose them. The compiler makes every other such series name its tenant.
-const SERIES_OF_THE_CLUSTER: [(&str, &str); 11] = [
+const SERIES_OF_THE_CLUSTER: [(&str, &str); 12] = [
     ("apiserver/admission/src/dynamic/validating_policy.rs", "policies"),
+    ("apiserver/auth/src/oidc/key_metrics.rs", "configured issuers"),
     ("apiserver/src/aggregation/upkeep.rs", "APIServices"),
     ("apiserver/src/endpoints/metrics.rs", "fixed verbs, paths and codes"),
     ("apiserver/src/flow_control/fairness/metrics.rs", "FlowSchemas"),

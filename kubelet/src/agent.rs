@@ -21,7 +21,7 @@ use crate::volumes::Volumes;
 use crate::volumes::pod_certificates::PodCertificates;
 use crate::volumes::token::Tokens;
 use crate::volumes::trust_bundles::TrustBundles;
-use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service};
+use k8s_openapi::api::core::v1::{Container, ObjectReference, Pod, Service};
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Client, EventRecorder};
 use std::net::SocketAddr;
@@ -53,6 +53,7 @@ pub struct Agent {
     pub usage: parking_lot::Mutex<keelson_reports::Usage>,
     pub log_archive: Arc<crate::logs::archive::Archive>,
     pub pods: Pods,
+    pub pod_feed: crate::pods_api::PodFeed,
     /// Has the Node's status written at once.
     pub node_changed: Notify,
     pub probes: ProbeResults,
@@ -106,6 +107,13 @@ impl Agent {
             memory_bytes: allocatable.memory_bytes,
             ephemeral_storage_bytes: allocatable.ephemeral_storage_bytes,
         }
+    }
+
+    /// Returns the CPU and memory limits of a container on this node.
+    pub fn container_resources(&self, pod: &Pod, container: &Container) -> keelson_proto::cri::LinuxContainerResources {
+        self.cgroups
+            .quotas
+            .container_resources(pod, container, self.machine.memory_bytes)
     }
 
     /// The node's own resolver, read anew: it changes with DHCP leases.

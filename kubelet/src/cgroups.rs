@@ -2,12 +2,15 @@
 //!
 //! Layout: `<cgroup_parent>/kubepods[/burstable|/besteffort]/pod<uid>`; the runtime makes the containers' below.
 mod driver;
+pub mod pressure;
+mod protection;
 mod systemd;
 pub mod usage;
 
 pub use driver::CgroupDriver;
 
 use crate::pod::PodExt;
+use crate::pod::cpu_quota::QuotaPolicy;
 use crate::pod::huge_pages::Pool;
 use crate::pod::resources::{self, PodLimits};
 use crate::{Error, Result};
@@ -39,6 +42,9 @@ pub struct Cgroups {
     /// Without slashes at its ends; may be empty.
     parent: String,
     driver: CgroupDriver,
+    pub quotas: QuotaPolicy,
+    /// Whether pods get `memory.min` or `memory.low`.
+    pub protects_memory: bool,
 }
 
 impl Cgroups {
@@ -52,6 +58,8 @@ impl Cgroups {
             return Err(Error::Config(format!("cgroup parent {parent:?} may not contain ..")));
         }
         Ok(Cgroups {
+            quotas: Default::default(),
+            protects_memory: false,
             hierarchies,
             driver,
             parent: parent.trim_matches('/').to_owned(),
@@ -62,6 +70,8 @@ impl Cgroups {
     #[cfg(test)]
     pub fn at(dir: &Path) -> Self {
         Cgroups {
+            quotas: Default::default(),
+            protects_memory: false,
             hierarchies: vec![Hierarchy {
                 mount: dir.to_owned(),
                 controllers: ["blkio", "cpu", "cpuacct", "hugetlb", "memory", "pids"]
@@ -141,7 +151,8 @@ impl Cgroups {
             return Ok(());
         }
         self.ensure(&path)?;
-        self.apply(&path, &resources::pod_limits(pod));
+        self.apply(&path, &self.quotas.pod_limits(pod));
+        self.protect_pod(pod);
         Ok(())
     }
 
@@ -185,8 +196,9 @@ impl Cgroups {
     /// that no container ever has more than its pod.
     pub fn resize_pod(&self, pod: &Pod, before: bool) {
         let path = self.pod_path(pod);
-        let limits = resources::pod_limits(pod);
+        let limits = self.quotas.pod_limits(pod);
         if !before {
+            self.protect_pod(pod);
             self.set_properties(&path, &systemd::properties(&limits, self.unified()));
         }
         for h in &self.hierarchies {

@@ -9,7 +9,7 @@
 //! Invariants:
 //! - The runtime is the truth about containers: labels and annotations on sandboxes and containers carry all that a
 //!   new agent needs. On disk are the volumes, the ids of user namespaces beside them, who may use which image,
-//!   and which pod holds which device.
+//!   and which pod holds which device and CPU.
 //! - A pod's API object is deleted only after its containers are gone and its final status was written, and only
 //!   with its uid as precondition.
 //! - No data is removed through a mount or a link. A volume is recorded on disk before anything may mount it.
@@ -40,10 +40,12 @@ mod metrics;
 mod node;
 mod objects;
 mod options;
+mod placement;
 mod plugins;
 mod pod;
 mod pod_worker;
 mod pods;
+mod pods_api;
 mod probes;
 mod registry_auth;
 mod run;
@@ -63,8 +65,11 @@ pub use cgroups::CgroupDriver;
 pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
 pub use images::preload_image;
+pub use images::verification::ImageVerification;
 pub use node::Registration;
 pub use options::{ImageGc, Insight, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
+pub use placement::settings::{MemoryAmounts, PlacementSettings, StaticCpuOptions, TopologyPolicy, TopologySettings};
+pub use placement::{check_placement, parse_cpu_set};
 pub use pod_worker::network_gate::NetworkGate;
 pub use pod_worker::stop_all::{StopAll, StopProgress, stop_all};
 pub use registry_auth::{CredentialProvider, docker_config_files};
@@ -89,6 +94,7 @@ pub struct Handle {
     local_addr: SocketAddr,
     ready: watch::Receiver<Option<bool>>,
     tasks: TaskTracker,
+    count_pods: pods::Counter,
 }
 
 impl Kubelet {
@@ -119,6 +125,11 @@ impl Handle {
     pub fn is_ready(&self) -> bool {
         *self.ready.borrow() == Some(true)
     }
+    /// Returns how many pods the agent works on. It blocks if the agent is deadlocked over them.
+    pub fn pod_count(&self) -> usize {
+        (self.count_pods)()
+    }
+
     /// Returns when all of the agent's tasks have ended, after `stop`.
     pub async fn wait_stopped(&self) {
         self.tasks.wait().await;

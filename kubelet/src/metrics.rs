@@ -1,8 +1,10 @@
 //! What the kubelet counts and times for `/metrics`, under upstream's names.
 use crate::pod::PodExt;
+use k8s_openapi::api::core::v1::{ContainerStatus, PodStatus};
 use k8s_openapi::api::core::v1::{Pod, Volume};
 use keelson_metrics::{Counter, Family, HealthChecks, Histogram, Owner, Registry};
-use keelson_upstream::KubernetesVersion;
+use keelson_status_pages::StatusPages;
+use keelson_upstream::{Features, Gate};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,12 +28,14 @@ struct Mount {
 
 /// The instruments of one kubelet.
 pub struct Metrics {
+    pub status_pages: StatusPages,
     pub registry: Registry,
     pub evictions: Counters,
     pub preemptions: Counters,
     rejections: Counters,
     pub started_pods: Counters,
     pub started_containers: Counters,
+    terminated_containers: Counters,
     pub pod_start: Histograms,
     pub pod_worker: Histograms,
     pub cgroups: Histograms,
@@ -49,15 +53,17 @@ pub struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Self {
-        Metrics::new(KubernetesVersion::DEFAULT)
+        Metrics::new(Features::default())
     }
 }
 
 impl Metrics {
     /// Registers the metrics of a kubelet of this version.
-    pub fn new(version: KubernetesVersion) -> Self {
-        let r = Registry::default().with_build_info(version.release());
+    pub fn new(features: Features) -> Self {
+        let r = Registry::default().with_build_info(features.version().release());
+        r.set_native_histograms(features.has(Gate::NativeHistograms));
         Metrics {
+            status_pages: StatusPages::new("kubelet", features, &["/configz", "/healthz", "/metrics"]),
             evictions: r.counters("kubelet_evictions", "Evicted pods.", &["eviction_signal"]),
             preemptions: r.counters("kubelet_preemptions", "Preempted pods.", &["preemption_signal"]),
             rejections: r.counters("kubelet_admission_rejections_total", "Refused pods.", &["reason"]),
@@ -66,6 +72,11 @@ impl Metrics {
                 "kubelet_started_containers_total",
                 "Attempts to start a container.",
                 &["container_type"],
+            ),
+            terminated_containers: r.counters(
+                "kubelet_terminated_containers_total",
+                "Containers that have ended.",
+                &["container_type", "exit_code", "reason"],
             ),
             pod_start: r.histograms(
                 "kubelet_pod_start_duration_seconds",
@@ -183,6 +194,53 @@ impl Metrics {
             .flatten()
             .map(|(_, mount)| (mount.plugin, mount.pending.is_none()))
             .collect()
+    }
+
+    /// Counts the containers whose end the earlier status does not show yet.
+    pub fn count_terminations(&self, pod: &Pod, before: &PodStatus, now: &PodStatus) {
+        // A container that waits for its restart shows its end only as its last state.
+        let last_end = |status: &ContainerStatus| {
+            status
+                .state
+                .iter()
+                .chain(&status.last_state)
+                .find_map(|state| state.terminated.clone())
+        };
+        for (container_type, before, now) in [
+            ("container", &before.container_statuses, &now.container_statuses),
+            (
+                "init_container",
+                &before.init_container_statuses,
+                &now.init_container_statuses,
+            ),
+            (
+                "ephemeral_container",
+                &before.ephemeral_container_statuses,
+                &now.ephemeral_container_statuses,
+            ),
+        ] {
+            let known: Vec<_> = before
+                .iter()
+                .flatten()
+                .filter_map(last_end)
+                .map(|end| end.container_id)
+                .collect();
+            for end in now
+                .iter()
+                .flatten()
+                .filter_map(last_end)
+                .filter(|end| !known.contains(&end.container_id))
+            {
+                let labels = [
+                    container_type,
+                    &end.exit_code.to_string(),
+                    &end.reason.unwrap_or_default(),
+                ];
+                self.terminated_containers
+                    .with_owner(Owner::tenant(pod.namespace()), &labels)
+                    .inc();
+            }
+        }
     }
 
     /// The pod is gone.

@@ -1,6 +1,8 @@
 //! How a node agent is started.
 use crate::pod::dns::Resolver;
-use crate::{CgroupDriver, CredentialProvider, Eviction, Registration, Serving, Shutdown};
+use crate::{
+    CgroupDriver, CredentialProvider, Eviction, ImageVerification, PlacementSettings, Registration, Serving, Shutdown,
+};
 use keelson_upstream::Features;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -134,7 +136,17 @@ pub struct Options {
     /// Programs that return registry logins.
     pub credential_providers: Vec<CredentialProvider>,
     pub reserved: Reserved,
+    pub placement: PlacementSettings,
+    /// The period in which a container gets its CPU limit, or `None` if CPU limits are not enforced.
+    pub cpu_quota_period: Option<Duration>,
+    /// Whether the kernel spares the memory that pods have requested when it reclaims. It needs cgroup v2.
+    pub protects_requested_memory: bool,
+    /// How far between its request and its limit a container's allocations are throttled. It needs cgroup v2.
+    pub memory_throttling_factor: Option<f64>,
     pub image_gc: ImageGc,
+    pub image_verification: ImageVerification,
+    /// The number of user and group ids of a pod with its own user namespace. It is a multiple of 65,536.
+    pub ids_per_pod: u32,
     pub eviction: Eviction,
     pub shutdown: Shutdown,
     /// A manifest of a static pod, or a folder of them. It need not exist yet.
@@ -207,7 +219,13 @@ impl Options {
             docker_config_files: Vec::new(),
             credential_providers: Vec::new(),
             reserved: Reserved::default(),
+            placement: PlacementSettings::default(),
+            cpu_quota_period: Some(Duration::from_millis(100)),
+            protects_requested_memory: false,
+            memory_throttling_factor: None,
             image_gc: ImageGc::default(),
+            image_verification: ImageVerification::default(),
+            ids_per_pod: crate::userns::IDS,
             eviction: Eviction::default(),
             shutdown: Shutdown::default(),
             static_pod_path: None,

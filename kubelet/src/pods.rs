@@ -39,6 +39,9 @@ impl Default for Pods {
     }
 }
 
+/// A function that counts the pods, and does not keep a stopped agent alive.
+pub type Counter = Arc<dyn Fn() -> usize + Send + Sync>;
+
 impl Pods {
     pub fn set_agent(&self, agent: Arc<Agent>) {
         // Set once, at the start.
@@ -57,6 +60,11 @@ impl Pods {
 
     pub fn list(&self) -> Vec<Arc<Pod>> {
         self.workers.lock().values().map(WorkerHandle::pod).collect()
+    }
+
+    pub fn counter(&self) -> Counter {
+        let workers = Arc::downgrade(&self.workers);
+        Arc::new(move || workers.upgrade().map_or(0, |workers| workers.lock().len()))
     }
 
     /// By name; a newer pod before an older one that is still ending.
@@ -156,6 +164,7 @@ impl Pods {
         let on_end = move || {
             held.admission.release(&key);
             all.lock().remove(&key);
+            held.pod_feed.remove(&key);
             if let Some(changes) = static_changes {
                 changes.send_replace(());
             }

@@ -10,6 +10,7 @@ use crate::metrics::Metrics;
 use crate::node::{self, machine::Machine};
 use crate::objects::Objects;
 use crate::plugins;
+use crate::pod::cpu_quota::QuotaPolicy;
 use crate::pod::memory::MemoryPolicy;
 use crate::pods::{self, Pods};
 use crate::probes::results::ProbeResults;
@@ -38,10 +39,17 @@ pub async fn start(options: Options, client: Client, stop: CancellationToken) ->
 }
 
 /// As [`start`], with the cgroups that pods get theirs in.
-pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: CancellationToken) -> Result<Handle> {
+pub async fn start_in(
+    options: Options,
+    client: Client,
+    mut cgroups: Cgroups,
+    stop: CancellationToken,
+) -> Result<Handle> {
     if options.node_name.is_empty() {
         return Err(Error::Config("the node has no name".into()));
     }
+    cgroups.quotas = QuotaPolicy::new(&options);
+    cgroups.protects_memory = options.protects_requested_memory && cgroups.unified();
     private_dir(&options.root_dir)?;
     std::fs::create_dir_all(&options.pod_logs_dir)
         .map_err(Error::io(format!("make {}", options.pod_logs_dir.display())))?;
@@ -58,7 +66,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     // All but what is reserved: the node is under pressure before the kernel has to kill.
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;
     cgroups.ensure_node(machine.allocatable(&options).cpu_milli, memory_bytes)?;
-    let metrics = Arc::new(Metrics::new(options.features.version()));
+    let metrics = Arc::new(Metrics::new(options.features));
     let client = client.measured(&metrics.registry, "kubernetes");
     if let Some(tracing) = &options.tracing {
         tracing
@@ -73,13 +81,14 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         usage: Default::default(),
         log_archive: Arc::new(logs::archive::Archive::new(&options)),
         pods: pods.clone(),
+        pod_feed: Default::default(),
         node_changed: Notify::new(),
         recorder: EventRecorder::new(client.clone(), "kubelet", &options.node_name),
         objects: Objects::new(client.clone(), wake.clone(), stop.child_token()),
         services,
         admission: Admission::new(&options, &machine, cgroups.clone(), wake.clone()),
         cgroups,
-        devices: Devices::open(&options, &client, &stop)?,
+        devices: Devices::open(&options, &machine, &client, &stop)?,
         trust_bundles: TrustBundles::new(client.clone(), wake.clone()),
         pod_certificates: PodCertificates::new(client.clone(), wake.clone()),
         tokens: Tokens::new(client.clone()),
@@ -103,6 +112,11 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     tasks.spawn(watch_pods(agent.clone(), pods.clone(), wake));
     tasks.spawn(stop.clone().run_until_cancelled_owned(eviction::run(agent.clone())));
     tasks.spawn(stop.clone().run_until_cancelled_owned(shutdown::run(agent.clone())));
+    tasks.spawn(
+        stop.clone()
+            .run_until_cancelled_owned(crate::placement::shared_pool::run(agent.clone())),
+    );
+    crate::pods_api::start(&agent, &tasks);
     tasks.spawn(keep_logs(agent.clone(), pods.clone()));
     tasks.spawn(collect_images(agent.clone()));
     tasks.spawn(crate::usage::run(agent.clone()));
@@ -113,11 +127,12 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     let mut handlers = Vec::from(devices::start(&agent, &tasks));
     handlers.push(Arc::new(CsiRegistration(agent.clone())));
     tasks.spawn(plugins::run(agent.options.root_dir.clone(), handlers, stop));
-    tasks.spawn(listener.run(agent, pods));
+    tasks.spawn(listener.run(agent, pods.clone()));
     tasks.close();
     Ok(Handle {
         local_addr,
         ready: is_ready,
+        count_pods: pods.counter(),
         tasks,
     })
 }
@@ -166,6 +181,7 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
     let housekeeping = async {
         all_known().await;
         pods.listed();
+        agent.pod_feed.mark_complete();
         // A pod that cannot be read is no orphan. Without its uid, nothing is known to be one.
         let unreadable = || -> Option<BTreeSet<String>> {
             let all = informer.store().unreadable();

@@ -8,13 +8,13 @@ use keelson_proto::cri as pb;
 use keelson_stdx::atomic;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::Path;
 
 const FILE: &str = "userns";
-/// Ids of one pod. The first range is the host's own.
-const IDS: u32 = 65_536;
+/// The unit in which ids are given to pods. The first range is the host's own.
+pub const IDS: u32 = 65_536;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,23 +37,28 @@ pub struct UserNamespaces(Mutex<()>);
 
 impl UserNamespaces {
     /// The pod's range, made now if it has none. The pod's folder must exist.
-    pub fn ensure(&self, root: &Path, uid: &str) -> Result<()> {
+    pub fn ensure(&self, root: &Path, uid: &str, length: u32) -> Result<()> {
         let _turn = self.0.lock();
-        if first_id(root, uid)?.is_some() {
+        if id_range(root, uid)?.is_some() {
             return Ok(());
         }
-        let mut used = BTreeSet::new();
+        let mut used = Vec::new();
         for other in pods_on_disk(root) {
             // A range that cannot be read may be any.
-            used.extend(first_id(root, &other)?);
+            used.extend(id_range(root, &other)?);
         }
-        let free = (1..u32::MAX / IDS).map(|n| n * IDS).find(|first| !used.contains(first));
+        // Older pods may have ranges of another length.
+        let is_free = |first: &u32| {
+            used.iter()
+                .all(|range| range.end <= *first || first + length <= range.start)
+        };
+        let free = (1..u32::MAX / length).map(|index| index * length).find(is_free);
         let host_id = free.ok_or_else(|| Error::Config("no range of ids is free for a user namespace".into()))?;
         let mapping = || {
             vec![Mapping {
                 host_id,
                 container_id: 0,
-                length: IDS,
+                length,
             }]
         };
         let kept = Kept {
@@ -66,7 +71,7 @@ impl UserNamespaces {
     }
 }
 
-fn first_id(root: &Path, uid: &str) -> Result<Option<u32>> {
+fn id_range(root: &Path, uid: &str) -> Result<Option<Range<u32>>> {
     let path = pod_dir(root, uid).join(FILE);
     let text = match std::fs::read(&path) {
         Ok(t) => t,
@@ -74,9 +79,13 @@ fn first_id(root: &Path, uid: &str) -> Result<Option<u32>> {
         Err(e) => return Err(Error::io(format!("read {}", path.display()))(e)),
     };
     let kept: Option<Kept> = serde_json::from_slice(&text).ok();
-    let found = kept.and_then(|k| k.uid_mappings.first().map(|m| m.host_id));
-    match found.filter(|id| *id >= IDS && id % IDS == 0) {
-        Some(id) => Ok(Some(id)),
+    let found = kept.and_then(|k| {
+        k.uid_mappings
+            .first()
+            .map(|m| m.host_id..m.host_id.saturating_add(m.length))
+    });
+    match found.filter(|ids| ids.start >= IDS && ids.start % IDS == 0 && !ids.is_empty()) {
+        Some(ids) => Ok(Some(ids)),
         None => Err(Error::Config(format!(
             "{} does not say which ids the pod has",
             path.display()
@@ -86,15 +95,15 @@ fn first_id(root: &Path, uid: &str) -> Result<Option<u32>> {
 
 /// What the runtime is told; `None` for a pod that has no range.
 pub fn of(root: &Path, uid: &str) -> Result<Option<pb::UserNamespace>> {
-    let mapping = |host_id| pb::IdMapping {
-        host_id,
+    let mapping = |ids: &Range<u32>| pb::IdMapping {
+        host_id: ids.start,
         container_id: 0,
-        length: IDS,
+        length: ids.end - ids.start,
     };
-    Ok(first_id(root, uid)?.map(|id| pb::UserNamespace {
+    Ok(id_range(root, uid)?.map(|ids| pb::UserNamespace {
         mode: pb::NamespaceMode::Pod as i32,
-        uids: vec![mapping(id)],
-        gids: vec![mapping(id)],
+        uids: vec![mapping(&ids)],
+        gids: vec![mapping(&ids)],
     }))
 }
 
@@ -109,15 +118,17 @@ mod tests {
         let all = UserNamespaces::default();
         let make = |uid: &str| {
             std::fs::create_dir_all(pod_dir(root, uid)).unwrap();
-            all.ensure(root, uid).unwrap();
+            all.ensure(root, uid, if uid == "wide" { 3 * IDS } else { IDS })
+                .unwrap();
             of(root, uid).unwrap().unwrap().uids[0].host_id
         };
         assert_eq!((make("a"), make("b"), make("a")), (65_536, 131_072, 65_536));
         std::fs::remove_dir_all(pod_dir(root, "a")).unwrap();
         assert_eq!((make("c"), make("d")), (65_536, 196_608), "what is free is given again");
+        assert_eq!(["wide", "x", "y", "z"].map(|uid| make(uid) / IDS), [6, 4, 5, 9]);
         assert_eq!(of(root, "none").unwrap(), None);
         std::fs::write(pod_dir(root, "b").join(FILE), "{}").unwrap();
         std::fs::create_dir_all(pod_dir(root, "e")).unwrap();
-        assert!(all.ensure(root, "e").is_err(), "its ids may be anybody's");
+        assert!(all.ensure(root, "e", IDS).is_err(), "its ids may be anybody's");
     }
 }

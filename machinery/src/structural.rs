@@ -24,7 +24,7 @@ mod tests;
 
 pub use defaults::{apply_defaults, prune_defaults};
 pub use field_path::{FieldPath, field_path};
-pub use formats::{is_format, is_known_format, is_request_uri, parse_duration};
+pub use formats::{is_format, is_format_of_type, is_known_format, is_request_uri, parse_duration};
 pub use lists::duplicates;
 pub use metadata::{read_embedded, read_request, read_stored};
 pub use parse::unsupported;

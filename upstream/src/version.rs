@@ -23,7 +23,7 @@ impl KubernetesVersion {
     pub const V1_37: Self = Self(37);
     pub const OLDEST: Self = Self(SUPPORTED.first);
     pub const NEWEST: Self = Self(SUPPORTED.last);
-    /// The version of a new cluster, and of a standalone component. It is the newest that has passed conformance.
+    /// The version of a standalone component. Nothing records its last version, and a new binary must not change its API.
     pub const DEFAULT: Self = Self::V1_35;
 
     /// Returns all supported versions, the oldest first.

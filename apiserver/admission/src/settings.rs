@@ -2,6 +2,7 @@
 use super::event_rate_limit::{self, EventRateLimit};
 use super::image_policy::{self, ImagePolicy};
 use super::{pod_security, toleration_restriction};
+use crate::dynamic::manifests;
 use keelson_api_common::config_file;
 use keelson_machinery::tree::{entries, items};
 use keelson_webhooks::Credentials;
@@ -52,6 +53,15 @@ struct DynamicConfiguration {
 }
 
 impl Settings {
+    /// Checks the static manifests without starting a server, so that a faulty one does not stop a server that runs.
+    pub fn check_manifests(&self, features: keelson_upstream::Features) -> Result<(), String> {
+        for (plugin, directory) in &self.manifest_directories {
+            manifests::require_feature(features)?;
+            manifests::parse(plugin, &manifests::read_files(directory)?, features)?;
+        }
+        Ok(())
+    }
+
     /// Reads an AdmissionConfiguration and the files that it names.
     pub fn read_file(&mut self, path: &Path) -> Result<(), String> {
         let file: File = config_file::read(path, "AdmissionConfiguration", &[VERSION, "apiserver.k8s.io/v1alpha1"])?;

@@ -1,18 +1,23 @@
 //! The keys behind ServiceAccount tokens: one signs, all verify, and the world may read their public halves.
-use keelson_jwt::{Algorithm, Signer, jwk};
+use crate::external_signer::ExternalSigner;
+use keelson_jwt::{Algorithm, Jwt, Signer, jwk};
 use keelson_pki::{Certificate, PrivateKey, PublicKey, pem};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// What is wrong with a key file, or with signing.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
 const UNSUPPORTED: &str = "a service account key must be RSA, or ECDSA on P-256, P-384 or P-521";
 
-/// A signing key, and the public keys whose tokens are accepted.
-pub struct Keys {
-    signer: PrivateKey,
-    signer_id: String,
-    pub(super) verifiers: Vec<jwk::Key>,
+/// What signs tokens, and the public keys whose tokens are accepted.
+pub enum Keys {
+    FromFiles {
+        signer: Box<PrivateKey>,
+        signer_id: String,
+        verifiers: Vec<jwk::Key>,
+    },
+    External(Arc<ExternalSigner>),
 }
 
 impl Keys {
@@ -40,26 +45,45 @@ impl Keys {
             }
         }
         let signer = signer.ok_or("service account key file has no private key")?;
-        Ok(Keys {
+        Ok(Keys::FromFiles {
             signer_id: jwk::Key::new(signer.public().clone()).id,
-            signer,
+            signer: Box::new(signer),
             verifiers,
         })
     }
 
     /// Makes a token of `claims`.
-    pub fn sign(&self, claims: &Value) -> Result<String, Error> {
-        let signer = Signer::Key(self.signer.public().key_type.scheme(), &self.signer);
-        Ok(signer.sign(("kid", &self.signer_id), claims.to_string().as_bytes())?)
+    pub async fn sign(&self, claims: &Value) -> Result<String, Error> {
+        match self {
+            Keys::FromFiles { signer, signer_id, .. } => {
+                let signer = Signer::Key(signer.public().key_type.scheme(), signer);
+                Ok(signer.sign(("kid", signer_id), claims.to_string().as_bytes())?)
+            }
+            Keys::External(signer) => Box::pin(signer.sign(claims)).await,
+        }
+    }
+
+    pub(super) async fn have_signed(&self, token: &Jwt<'_>) -> bool {
+        match self {
+            Keys::FromFiles { verifiers, .. } => token.is_signed_by_any(verifiers),
+            Keys::External(signer) => signer.has_signed(token).await,
+        }
+    }
+
+    fn published(&self) -> Vec<jwk::Key> {
+        match self {
+            Keys::FromFiles { verifiers, .. } => verifiers.clone(),
+            Keys::External(signer) => signer.published_keys(),
+        }
     }
 
     /// The document at `/openid/v1/jwks` (RFC 7517).
     pub fn jwks(&self) -> Value {
-        json!({"keys": Vec::from_iter(self.verifiers.iter().filter_map(jwk::Key::to_json))})
+        json!({"keys": Vec::from_iter(self.published().iter().filter_map(jwk::Key::to_json))})
     }
 
     pub(super) fn algorithms(&self) -> std::collections::BTreeSet<&str> {
-        self.verifiers
+        self.published()
             .iter()
             .map(|key| Algorithm::for_key(&key.public).name())
             .collect()

@@ -11,6 +11,7 @@ pub mod bootstrap_tokens;
 pub mod coverage;
 pub mod default_policy;
 mod expression;
+pub mod external_signer;
 pub mod front_proxy;
 pub mod keys;
 pub mod modes;

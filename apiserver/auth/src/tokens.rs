@@ -1,8 +1,10 @@
 //! ServiceAccount tokens: made for TokenRequests, bound to objects, and checked against those objects as
 //! they are now (upstream: pkg/serviceaccount, KEP-1205).
+use super::external_signer::ExternalSigner;
 use super::keys::{self, Keys};
 use super::secret_tokens;
 use keelson_api_common::UserInfo;
+use std::time::Duration;
 
 use keelson_jwt::Jwt;
 use keelson_kinds::objects::Objects;
@@ -14,7 +16,7 @@ use std::sync::Arc;
 
 /// Tokens outlive their expiry and a deleted object for this long, as upstream's leeway.
 const LEEWAY_SECONDS: i64 = 60;
-const LIFETIME_SECONDS_MIN: i64 = 600;
+pub(crate) const LIFETIME_SECONDS_MIN: i64 = 600;
 const LIFETIME_SECONDS_MAX: i64 = 1 << 32;
 const LIFETIME_SECONDS_DEFAULT: i64 = 3600;
 /// Upstream's admission asks for 3607 seconds; such a token works for a year, and warns after the hour.
@@ -72,9 +74,16 @@ pub struct Tokens {
     jwks_uri: String,
     /// Whether the token that pods have by default lives for a year.
     extends: bool,
+    extended_lifetime_seconds: i64,
+    /// A request for a longer lifetime gets this one.
+    lifetime_seconds_max: i64,
     /// Audiences of the API server itself.
     audiences: Vec<String>,
     objects: Arc<dyn Objects>,
+}
+
+fn whole_seconds(duration: Duration) -> i64 {
+    duration.as_secs().try_into().unwrap_or(i64::MAX)
 }
 
 fn reference(o: &Value) -> Ref {
@@ -92,20 +101,38 @@ pub struct Settings<'a> {
     pub audiences: &'a [String],
     /// Whether a pod's default token lives for a year.
     pub extends: bool,
+    /// The longest lifetime that a request gets.
+    pub lifetime_max: Option<Duration>,
     pub jwks_uri: Option<&'a String>,
 }
 
 impl Tokens {
     pub fn new(key_pem: &[u8], issuer: &str, objects: Arc<dyn Objects>) -> Result<Self, keys::Error> {
-        Ok(Tokens {
-            keys: Keys::from_pem(key_pem)?,
+        Ok(Self::with_keys(Keys::from_pem(key_pem)?, issuer, objects))
+    }
+
+    /// Creates tokens that another program signs.
+    pub fn with_external_signer(signer: Arc<ExternalSigner>, issuer: &str, objects: Arc<dyn Objects>) -> Self {
+        let seconds = whole_seconds(signer.lifetime_max);
+        Tokens {
+            lifetime_seconds_max: seconds,
+            extended_lifetime_seconds: seconds.min(EXTENDED_LIFETIME_SECONDS),
+            ..Self::with_keys(Keys::External(signer), issuer, objects)
+        }
+    }
+
+    fn with_keys(keys: Keys, issuer: &str, objects: Arc<dyn Objects>) -> Self {
+        Tokens {
+            keys,
+            lifetime_seconds_max: LIFETIME_SECONDS_MAX,
+            extended_lifetime_seconds: EXTENDED_LIFETIME_SECONDS,
             issuer: issuer.to_owned(),
             issuers: vec![issuer.to_owned()],
             jwks_uri: format!("{}/openid/v1/jwks", issuer.trim_end_matches('/')),
             extends: true,
             audiences: vec![issuer.to_owned()],
             objects,
-        })
+        }
     }
 
     /// Issuers, audiences and lifetimes as the server's options say.
@@ -113,6 +140,9 @@ impl Tokens {
     pub fn with_settings(mut self, settings: &Settings<'_>) -> Self {
         self.issuers.extend(settings.former_issuers.iter().cloned());
         self.extends = settings.extends;
+        if let Some(lifetime) = settings.lifetime_max {
+            self.lifetime_seconds_max = whole_seconds(lifetime);
+        }
         if let Some(uri) = settings.jwks_uri {
             self.jwks_uri.clone_from(uri);
         }
@@ -191,6 +221,7 @@ impl Tokens {
                 why,
             )]));
         }
+        let seconds = seconds.min(self.lifetime_seconds_max);
         let mut audiences: Vec<String> = spec["audiences"]
             .as_array()
             .into_iter()
@@ -214,7 +245,7 @@ impl Tokens {
         let mut lifetime = seconds;
         if self.extends && claims.pod.is_some() && seconds == WARN_ONLY_LIFETIME_SECONDS && ours {
             claims.warnafter = Some(now + seconds);
-            lifetime = EXTENDED_LIFETIME_SECONDS;
+            lifetime = self.extended_lifetime_seconds;
         }
         let claims = Claims {
             exp: now + lifetime,
@@ -229,6 +260,7 @@ impl Tokens {
         let token = self
             .keys
             .sign(&json!(claims))
+            .await
             .map_err(|e| ApiError::internal(format!("failed to generate token: {e}")))?;
         let time = |s: i64| {
             jiff::Timestamp::from_second(s)
@@ -302,9 +334,17 @@ impl Tokens {
     /// Checks a token: signature, issuer, times, and that all it is bound to is still there. `audiences` are
     /// those of the asker; empty: the API server's. `None`: not a token of ours.
     pub async fn verify(&self, token: &str, audiences: &[String]) -> Result<Option<Verified>, ApiError> {
-        let Some(jwt) = Jwt::parse(token).filter(|jwt| jwt.is_signed_by_any(&self.keys.verifiers)) else {
+        // The token of another issuer must not wait for the keys of an external signer.
+        let is_ours = |jwt: &Jwt<'_>| {
+            self.issuers.iter().any(|issuer| jwt.claims["iss"] == *issuer)
+                || secret_tokens::decode(&jwt.claims).is_some()
+        };
+        let Some(jwt) = Jwt::parse(token).filter(is_ours) else {
             return Ok(None);
         };
+        if !self.keys.have_signed(&jwt).await {
+            return Ok(None);
+        }
         let now = jiff::Timestamp::now().as_second();
         let is_valid = |c: &Claims| {
             self.issuers.contains(&c.iss) && c.nbf <= now + LEEWAY_SECONDS && c.exp >= now - LEEWAY_SECONDS

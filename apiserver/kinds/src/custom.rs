@@ -12,9 +12,11 @@ use bytes::Bytes;
 use keelson_api_common::opaque::Opaque;
 use keelson_cel::rules::Validator;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::structural::Formats;
 use keelson_machinery::structural::{self, Schema};
 use keelson_machinery::tree::{items, text};
 use keelson_machinery::{codec, resources};
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 
@@ -46,6 +48,14 @@ struct Version {
     schema: Schema,
     /// Rules in CEL, compiled at the first write; `None` where there are none.
     rules: OnceLock<Option<Validator>>,
+}
+
+fn checked_formats(context: &Context<'_>) -> Formats {
+    if context.features.version() >= KubernetesVersion::V1_36 {
+        Formats::KnownAndNumeric
+    } else {
+        Formats::Known
+    }
 }
 
 impl Schemas {
@@ -276,7 +286,12 @@ impl Strategy for Custom {
     fn validate(&self, c: &Context<'_>, root: &Field, errors: &mut Errors) {
         let object = root.value;
         errors.extend(match self.schema() {
-            Ok(schema) => self.with_rules(c, rules::validate(&self.definition, schema, object), object, None),
+            Ok(schema) => self.with_rules(
+                c,
+                rules::validate(&self.definition, schema, checked_formats(c), object),
+                object,
+                None,
+            ),
             Err(e) => unusable(&e),
         });
     }
@@ -284,8 +299,10 @@ impl Strategy for Custom {
     fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         let object = root.value;
         let found = match (self.schema(), c.subresource) {
-            (Ok(schema), "status") => rules::validate_status_update(&self.definition, schema, object, old),
-            (Ok(schema), _) => rules::validate_update(&self.definition, schema, object, old),
+            (Ok(schema), "status") => {
+                rules::validate_status_update(&self.definition, schema, checked_formats(c), object, old)
+            }
+            (Ok(schema), _) => rules::validate_update(&self.definition, schema, checked_formats(c), object, old),
             (Err(e), _) => return errors.extend(unusable(&e)),
         };
         errors.extend(self.with_rules(c, found, object, Some(old)));

@@ -3,6 +3,7 @@ use super::field::{Errors, Field};
 use super::{Context, Strategy, meta, names, standard, warnings};
 use keelson_machinery::quantity::Quantity;
 use keelson_machinery::tree::{self, same};
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -125,6 +126,14 @@ impl Strategy for VolumeAttributesClass {
 pub struct CsiDriver;
 
 impl Strategy for CsiDriver {
+    fn default_gated(&self, features: &Features, driver: &mut Value) {
+        if features.has(Gate::VolumeLimitScaling)
+            && let Some(Value::Object(spec)) = driver.get_mut("spec")
+        {
+            spec.entry("preventPodSchedulingIfMissing").or_insert(false.into());
+        }
+    }
+
     /// The first change gives it a generation, not its creation.
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);

@@ -20,10 +20,16 @@ pub fn conflicts(kind: &Kind, object: &Value, current: &Features, target: &Featu
     };
     let mut found = Vec::new();
     for used in gated::disabled_fields(id, object, target) {
-        let is_default = used.field.json == "maxUnavailable"
-            && object["spec"]["updateStrategy"]["rollingUpdate"][used.field.json] == 1;
-        // A status is the cluster's own report, which it writes again.
-        if used.field.is_enabled(current) && !is_default && !used.path.starts_with("status.") {
+        let is_default = match used.field.json {
+            "maxUnavailable" => object["spec"]["updateStrategy"]["rollingUpdate"][used.field.json] == 1,
+            "preventPodSchedulingIfMissing" => object["spec"][used.field.json] == false,
+            _ => false,
+        };
+        // A status is the cluster's own report, which it writes again. An allocation of devices is a decision.
+        let is_allocation =
+            used.path.starts_with("status.allocation.devices") || used.field.json == "extendedResourceClaimStatus";
+        let is_report = used.path.starts_with("status.") && !is_allocation;
+        if used.field.is_enabled(current) && !is_default && !is_report {
             found.push(format!("it sets {}", used.path));
         }
     }

@@ -78,7 +78,7 @@ impl GroupResources {
                 !sub.is_empty() && sub == info.subresource && (resource == "*" || resource == info.resource)
             }
         };
-        self.group == info.group
+        (self.group == info.group || self.group == "*")
             && any(&self.resources, is_resource)
             && any(&self.resource_names, |name| *name == info.name)
     }
@@ -128,6 +128,7 @@ impl Rule {
         } in &self.resources
         {
             if !group.is_empty()
+                && group != "*"
                 && let Some(why) = names::dns_subdomain(group).first()
             {
                 return Err(format!("resources.group: Invalid value: {group:?}: {why}"));

@@ -154,7 +154,7 @@ pub fn of_trees(
 /// A list without its items, and the key under which they belong.
 pub(super) fn head(r: &Kind, metadata: Value, wanted: Accept) -> (Value, &'static str) {
     if wanted.form == Form::Table {
-        return (respond::table(r, &[], &metadata, wanted.include, true), "rows");
+        return (respond::table(r, &[], &metadata, wanted, true), "rows");
     }
     let (api_version, kind) = list_gvk(r, wanted.form == Form::PartialMetadata);
     (
@@ -173,7 +173,7 @@ fn list_gvk(r: &Kind, is_metadata: bool) -> (String, &str) {
 /// What stands for an object in a list.
 pub(super) fn item(r: &Kind, mut object: Value, wanted: Accept) -> Value {
     match wanted.form {
-        Form::Table => respond::row(r, &object, wanted.include),
+        Form::Table => respond::row(r, &object, wanted),
         Form::PartialMetadata => respond::partial(&object),
         Form::Object => {
             // Custom objects say their kind within a list too.

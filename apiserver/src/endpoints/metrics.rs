@@ -9,7 +9,7 @@ use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use keelson_metrics::{CONTENT_TYPE, Counter, Family, Histogram, Owner, Page, Registry};
-use keelson_upstream::KubernetesVersion;
+use keelson_upstream::{Features, Gate};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,8 +40,10 @@ const CERTIFICATE_HOURS: [f64; 14] = [
 const NAMED_PATHS: [&str; 7] = ["/healthz", "/livez", "/readyz", "/metrics", "/version", "/api", "/apis"];
 
 /// A registry for a component of the control plane, which starts with `kubernetes_build_info`.
-pub fn component_registry(version: KubernetesVersion) -> Registry {
-    Registry::default().with_build_info(version.git_version())
+pub fn component_registry(features: Features) -> Registry {
+    let registry = Registry::default().with_build_info(features.version().git_version());
+    registry.set_native_histograms(features.has(Gate::NativeHistograms));
+    registry
 }
 
 pub(crate) struct Metrics {
@@ -171,12 +173,12 @@ pub fn record(api: &Api, info: &RequestInfo, verb: &'static str, status: StatusC
 }
 
 /// The server's own page, or with `?component=` that of another component in this process.
-pub fn respond(api: &Api, info: &RequestInfo) -> Result<Response<Body>, ApiError> {
-    let text = match info.query.get("component") {
+pub fn respond(api: &Api, info: &RequestInfo, accept: &str) -> Result<Response<Body>, ApiError> {
+    let page = match info.query.get("component") {
         None => {
             // A request that outlasts its kind brings a series back.
             api.registry.forget_stale_series();
-            api.metrics.registry.render() + &state(api)
+            add_state(api, api.metrics.registry.scrape(accept))
         }
         Some("kube-state-metrics")
             if let Some(page) = api.insight.get().and_then(|insight| insight.state_metrics()) =>
@@ -186,14 +188,14 @@ pub fn respond(api: &Api, info: &RequestInfo) -> Result<Response<Body>, ApiError
         Some(name) => {
             let registry = api.metrics.components.lock().get(name).cloned();
             let absent = || ApiError::new(404, "NotFound", format!("no component {name:?} runs in this process"));
-            registry.ok_or_else(absent)?.render()
+            registry.ok_or_else(absent)?.scrape(accept)
         }
     };
-    Ok(respond::bytes(200, CONTENT_TYPE, text))
+    Ok(respond::bytes(200, page.content_type(), page.into_bytes()))
 }
 
-/// The series that come and go with kinds and APIServices.
-fn state(api: &Api) -> String {
+/// Adds the series that come and go with kinds and APIServices.
+fn add_state(api: &Api, mut page: Page) -> Page {
     const UNAVAILABLE: &str = "aggregator_unavailable_apiservice";
     let catalogue = api.registry.catalogue();
     let mut counts = BTreeMap::new();
@@ -205,7 +207,6 @@ fn state(api: &Api) -> String {
             counts.insert((&*kind.group, &*kind.plural), count);
         }
     }
-    let mut page = Page::default();
     for (at, (name, kind, help)) in crate::cacher::STATISTICS.into_iter().enumerate() {
         page.describe(name, kind, help);
         for ((group, resource), figures) in &counts {
@@ -238,5 +239,5 @@ fn state(api: &Api) -> String {
     if let Some(fairness) = &api.flow_control.fairness {
         fairness.write_gauges(&mut page);
     }
-    page.into_text()
+    page
 }

@@ -39,6 +39,7 @@ use crate::streaming::machines;
 pub use console::Console;
 pub use health::StoreTrouble;
 use keelson_api_common::RequestInfo;
+use keelson_status_pages::{StatusPages, accept_header};
 use keelson_stdx::log_level;
 pub use metrics::component_registry;
 pub use peer::Peer;
@@ -77,6 +78,7 @@ pub struct Access {
 
 /// Everything that a request may need.
 pub struct Api {
+    status_pages: StatusPages,
     pub registry: Arc<Registry>,
     pub definitions: Arc<Definitions>,
     pub aggregation: Arc<Aggregation>,
@@ -112,6 +114,11 @@ impl Api {
         let metrics = metrics::Metrics::new(registry.metrics.clone());
         Ok(Api {
             flow_control: FlowControl::start(registry.clone(), &options.limits, &metrics.registry),
+            status_pages: StatusPages::new(
+                "kube-apiserver",
+                registry.features,
+                &["/healthz", "/livez", "/metrics", "/readyz", "/version"],
+            ),
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,
@@ -175,6 +182,7 @@ impl Api {
         let upgrade = head.extensions.remove();
         let mut wanted = negotiate::accept_of(&head.headers, resource.custom().is_none())?;
         if wanted.form == Form::Table {
+            wanted.table_version = self.registry.features.version();
             wanted.include = Include::parse(info.query.text("includeObject"))?;
         }
         let place = match info.verb.as_str() {
@@ -221,9 +229,12 @@ impl Api {
         {
             return Ok(respond::bytes(200, "text/plain; charset=utf-8", page));
         }
+        if let Some(page) = self.status_pages.respond(&info.path, request.headers()) {
+            return Ok(respond::bytes(page.status.as_u16(), page.content_type, page.body));
+        }
         match info.path.trim_end_matches('/') {
             "/version" => return Ok(health::version(self.registry.features.version())),
-            "/metrics" => return metrics::respond(self, info),
+            "/metrics" => return metrics::respond(self, info, accept_header(request.headers())),
             "/metrics/slis" => return Ok(self.health.page()),
             "/.well-known/openid-configuration" => {
                 return Ok(respond::json_value(200, &self.access.tokens.openid_configuration()));

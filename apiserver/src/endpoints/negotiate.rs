@@ -64,6 +64,8 @@ pub struct Accept {
     pub encoding: Encoding,
     pub form: Form,
     pub include: Include,
+    /// The version of Kubernetes whose columns a table has.
+    pub table_version: KubernetesVersion,
 }
 
 struct Media<'a> {
@@ -146,6 +148,7 @@ pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Accept, ApiE
         }
         let include = Include::default();
         return Ok(Accept {
+            table_version: KubernetesVersion::DEFAULT,
             encoding,
             form,
             include,
@@ -162,6 +165,7 @@ pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Accept, ApiE
         )));
     }
     Ok(Accept {
+        table_version: KubernetesVersion::DEFAULT,
         encoding: Encoding::Json,
         form: Form::Object,
         include: Include::default(),

@@ -173,7 +173,7 @@ pub fn object(code: u16, r: &Kind, o: &Value, wanted: Accept) -> Result<Response
         Form::PartialMetadata => value(code, &partial(o), wanted.encoding),
         Form::Table => value(
             code,
-            &table(r, std::slice::from_ref(o), &list_meta_of(o), wanted.include, true),
+            &table(r, std::slice::from_ref(o), &list_meta_of(o), wanted, true),
             wanted.encoding,
         ),
     }
@@ -240,18 +240,22 @@ pub fn partial(o: &Value) -> Value {
 }
 
 /// A Table. Columns are left out of a watch's later tables.
-pub fn table(r: &Kind, items: &[Value], meta: &Value, include: Include, columns: bool) -> Value {
-    let t = printers::table(r, items);
+pub fn table(r: &Kind, items: &[Value], meta: &Value, wanted: Accept, columns: bool) -> Value {
+    let t = printers::table(r, items, wanted.table_version);
     let definitions = if columns { t.column_definitions(r) } else { Value::Null };
-    table_of(definitions, meta, rows(t.rows, items, include))
+    table_of(definitions, meta, rows(t.rows, items, wanted.include))
 }
 
 /// The row of one object in a Table.
-pub fn row(r: &Kind, item: &Value, include: Include) -> Value {
+pub fn row(r: &Kind, item: &Value, wanted: Accept) -> Value {
     let items = std::slice::from_ref(item);
-    rows(printers::table(r, items).rows, items, include)
-        .pop()
-        .unwrap_or_default()
+    rows(
+        printers::table(r, items, wanted.table_version).rows,
+        items,
+        wanted.include,
+    )
+    .pop()
+    .unwrap_or_default()
 }
 
 fn rows(rows: Vec<printers::Row>, items: &[Value], include: Include) -> Vec<Value> {

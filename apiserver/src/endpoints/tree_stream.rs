@@ -104,9 +104,16 @@ impl Rest {
             if self.kind.namespaced {
                 keelson_machinery::meta::set(&mut fields, "namespace", &*object.meta.namespace);
             }
-            return tree_list::put_item(&respond::row(&self.kind, &fields, self.wanted.include), false, out);
+            return tree_list::put_item(&respond::row(&self.kind, &fields, self.wanted), false, out);
         }
-        let row = respond::row(&self.kind, &fields, Include::None);
+        let row = respond::row(
+            &self.kind,
+            &fields,
+            Accept {
+                include: Include::None,
+                ..self.wanted
+            },
+        );
         tree_list::put_item(&row, false, out)?;
         // In place of the row's closing brace.
         out.pop();

@@ -174,7 +174,7 @@ impl Framer {
             Form::Table => {
                 let meta = json!({"resourceVersion": value["metadata"]["resourceVersion"]});
                 let columns = !std::mem::replace(&mut self.columns_told, true);
-                respond::table(&self.resource, &[value], &meta, self.wanted.include, columns)
+                respond::table(&self.resource, &[value], &meta, self.wanted, columns)
             }
         };
         self.tree(name, &value)

@@ -12,6 +12,7 @@ use crate::streaming::Streaming;
 use keelson_admission::{Chain, ChainOptions};
 use keelson_api_common::reload::Reloader;
 use keelson_auth::authenticate::Authentication;
+use keelson_auth::external_signer::ExternalSigner;
 use keelson_auth::modes::{Mode, Modes};
 use keelson_auth::rbac::Rbac;
 use keelson_auth::static_tokens::StaticTokens;
@@ -26,7 +27,7 @@ pub(super) async fn compose(
     storage: Arc<dyn Storage>,
     stop: &CancellationToken,
 ) -> start::Result<Api> {
-    let metrics = endpoints::component_registry(options.features.version());
+    let metrics = endpoints::component_registry(options.features);
     let reloader = Reloader {
         metrics: metrics.clone(),
         stop: stop.clone(),
@@ -53,14 +54,13 @@ pub(super) async fn compose(
         stop.clone()
             .run_until_cancelled_owned(repair.run(options.limits.repair_interval)),
     );
-    let (keys, files) = service_account_keys(options)?;
-    let tokens = Tokens::new(&keys, &options.service_account_issuer, objects.clone())
-        .map_err(|e| failed(format!("use {files}"))(&e))?;
+    let tokens = token_issuer(options, objects.clone()).await?;
     let access = &options.access;
     let tokens = Arc::new(tokens.with_settings(&tokens::Settings {
         former_issuers: &access.former_issuers,
         audiences: &access.audiences,
         extends: access.extends_tokens,
+        lifetime_max: access.token_lifetime_max,
         jwks_uri: access.identity.jwks_uri.as_ref(),
     }));
     let users = match &options.token_file {
@@ -145,4 +145,31 @@ fn service_account_keys(options: &Options) -> start::Result<(Vec<u8>, String)> {
         names.push(path.display().to_string());
     }
     Ok((pem, names.join(", ")))
+}
+
+async fn token_issuer(options: &Options, objects: Arc<dyn keelson_kinds::objects::Objects>) -> start::Result<Tokens> {
+    let issuer = &options.service_account_issuer;
+    let Some(socket) = &options.access.token_signer_socket else {
+        let (keys, files) = service_account_keys(options)?;
+        return Tokens::new(&keys, issuer, objects).map_err(|error| failed(format!("use {files}"))(&error));
+    };
+    let step = "use --service-account-signing-endpoint";
+    if !options
+        .features
+        .has(keelson_upstream::Gate::ExternalServiceAccountTokenSigner)
+    {
+        return Err(failed(step)(
+            &"it needs the feature gate ExternalServiceAccountTokenSigner",
+        ));
+    }
+    let signer = ExternalSigner::connect(socket)
+        .await
+        .map_err(|error| failed(step)(&error))?;
+    if options.access.token_lifetime_max > Some(signer.lifetime_max) {
+        return Err(failed(step)(&format!(
+            "lower --service-account-max-token-expiration to the signer's limit of {:?}",
+            signer.lifetime_max
+        )));
+    }
+    Ok(Tokens::with_external_signer(signer, issuer, objects))
 }

@@ -2,6 +2,7 @@
 use super::harness::{Cluster, User, write};
 use super::identity_mocks::*;
 use super::*;
+use futures::FutureExt;
 use keelson_auth::keys::Keys;
 use keelson_auth::{WebhookOptions, oidc};
 use parking_lot::Mutex;
@@ -26,6 +27,8 @@ async fn provider(pem: Arc<Mutex<&'static str>>) -> Mock {
             None if path == "/keys" => keys(&pem.lock()).jwks(),
             None => keys(&pem.lock())
                 .sign(&claims(url, json!({"groups": ["remote"]})))
+                .now_or_never()
+                .unwrap()
                 .unwrap()
                 .into(),
         };
@@ -78,7 +81,13 @@ async fn issuers_of_a_file_map_claims_rotate_keys_and_reload() {
         .second_server_with(|o| o.access.identity.authentication_config = path)
         .await;
     let admin = admin_of(&server);
-    let token = |pem: &str, changes| keys(pem).sign(&claims(&mock.url, changes)).unwrap();
+    let token = |pem: &str, changes| {
+        keys(pem)
+            .sign(&claims(&mock.url, changes))
+            .now_or_never()
+            .unwrap()
+            .unwrap()
+    };
     let ask = async |pem: &str, changes| review(&admin, json!({"token": token(pem, changes)})).await;
 
     let groups = ["x", "y", "system:authenticated"];

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
 mod admission;
+mod admission_manifests;
 mod aggregated;
 mod alike;
 mod allocation;
@@ -14,7 +15,9 @@ mod batches;
 mod beside_stock;
 mod cel;
 mod chosen;
+mod compression;
 mod connections;
+mod constrained_impersonation;
 mod costs;
 mod custom;
 mod definitions;
@@ -24,6 +27,7 @@ mod encryption;
 mod events;
 mod evictions;
 mod extension;
+mod external_signer;
 mod fairness;
 mod filters;
 mod forms;

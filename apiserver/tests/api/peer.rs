@@ -15,6 +15,7 @@ pub struct Peer {
     store: Option<keelson_kvstore::Server>,
     dir: tempfile::TempDir,
     pub admin: User,
+    pub address: std::net::SocketAddr,
 }
 
 impl Drop for Peer {
@@ -95,6 +96,7 @@ impl Peer {
         let mut peer = Peer {
             child,
             store: None,
+            address: (Ipv4Addr::LOCALHOST, port).into(),
             dir,
             admin: User::remote_admin(certificates, (Ipv4Addr::LOCALHOST, port).into()),
         };

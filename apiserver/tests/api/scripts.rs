@@ -2,9 +2,10 @@
 //! of the files in `scripts`.
 //!
 //! A file maps names of namespaces to lists of steps. A step has these fields:
-//! - `do`, `as`, `body`: see [`send`]. `~` in a path is the namespace.
+//! - `do`, `as`, `accept`, `body`: see [`send`]. `~` in a path is the namespace.
 //! - `code`: the status that the stock server must answer with; without it, a success.
 //! - `cases`: the step is sent once for each `[code, body]`. If the step has a body, a case is a merge patch of it.
+//! - `await`: if true, the step is a GET that succeeds only after a while.
 //! - `uid`: the path of the object whose uid stands for `$UID` in the body.
 //! - `ignore`: lines of the answer that match this regular expression are not compared. A case may have it as its third
 //!   item.
@@ -86,8 +87,13 @@ async fn observe(admin: &User, step: &Value) -> (u16, Vec<String>) {
 
 /// What is wrong with the answers to a step; empty if nothing is.
 async fn judge(stock: &User, ours: &User, step: &Value, written_at: &mut Instant) -> String {
-    let (_, own) = observe(ours, step).await;
     let request = step["do"].as_str().unwrap();
+    if step["await"] == true {
+        for server in [ours, stock] {
+            server.until_code(request.trim_start_matches("GET "), 200).await;
+        }
+    }
+    let (_, own) = observe(ours, step).await;
     loop {
         let (code, theirs) = observe(stock, step).await;
         let only = |a: &[String], b: &[String]| a.iter().filter(|l| !b.contains(l)).cloned().collect::<Vec<_>>();
@@ -141,4 +147,12 @@ async fn users_and_nodes_are_restricted_as_by_the_stock_server() {
 #[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn writes_end_as_in_the_stock_server() {
     run("writes").await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
+async fn newer_features_act_as_in_the_newest_upstream() {
+    let ours = Cluster::start_as(keelson_upstream::KubernetesVersion::NEWEST).await;
+    let peer = Peer::start_with(&ours, &["--watch-cache=false".to_owned()]).await;
+    compare("newest", &peer.admin, &ours.admin()).await;
 }

@@ -24,6 +24,7 @@ pub async fn send(admin: &User, step: &Value) -> Answer {
     };
     let headers = [
         ("content-type", content_type),
+        ("accept", step["accept"].as_str().unwrap_or(JSON)),
         ("user-agent", "test"),
         ("impersonate-user", user),
         ("impersonate-group", group),

@@ -196,3 +196,26 @@ async fn a_damaged_value_costs_only_itself_and_can_be_deleted() {
         assert!(names(&admin, collection, TABLE).await.is_empty(), "{n}");
     }
 }
+
+#[tokio::test]
+async fn an_unsafe_deletion_needs_its_own_verb_and_spares_readable_objects() {
+    let cluster = Cluster::start_as(keelson_upstream::KubernetesVersion::NEWEST).await;
+    let admin = cluster.admin();
+    let options = json!({"ignoreStoreReadErrorWithClusterBreakingPotential": true});
+    admin.create(DEPLOYMENTS, deployment("readable", 1)).await;
+    admin
+        .delete_with(&format!("{DEPLOYMENTS}/readable"), options.clone())
+        .await
+        .err();
+    admin.get(&format!("{DEPLOYMENTS}/readable")).await.ok();
+
+    store(&cluster, "deployments", "damaged", b"garbage").await;
+    let path = format!("{DEPLOYMENTS}/damaged");
+    let collector = cluster.user("system:serviceaccount:kube-system:generic-garbage-collector", &[]);
+    collector
+        .delete_with(&path, options.clone())
+        .await
+        .assert_refused(403, "unsafe-delete-ignore-read-errors");
+    admin.delete_with(&path, options).await.ok();
+    assert_eq!(admin.get(&path).await.code, 404);
+}

@@ -200,3 +200,26 @@ async fn the_newest_upstream_reads_what_we_store_and_we_read_what_it_stores() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_server_shows_its_identity_and_its_version() {
+    let cluster = Cluster::start_as(KubernetesVersion::NEWEST).await;
+    let admin = cluster.admin();
+    let leases =
+        "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?labelSelector=apiserver.kubernetes.io/identity";
+    assert_eq!(
+        admin.get(leases).await.ok()["items"][0]["spec"]["leaseDurationSeconds"],
+        3600
+    );
+    let status = admin
+        .get_as("/statusz", "application/json;g=config.k8s.io;v=v1beta1;as=Statusz")
+        .await
+        .ok();
+    assert_eq!(status["emulationVersion"], KubernetesVersion::NEWEST.to_string());
+    for page in ["/flagz", "/statusz"] {
+        assert_eq!(
+            cluster.user("stranger", &["system:authenticated"]).get(page).await.code,
+            403
+        );
+    }
+}

@@ -1,6 +1,6 @@
 //! `/metrics/slis`: the results of a component's health checks.
 
-use crate::{Owner, Registry};
+use crate::{Owner, Page, Registry};
 
 /// It has no `process_*`: Prometheus scrapes this page and `/metrics` under the same labels.
 #[derive(Default)]
@@ -26,6 +26,6 @@ impl HealthChecks {
 
     /// The page.
     pub fn render(&self) -> String {
-        self.0.page().into_text()
+        self.0.write(Page::default()).into_text()
     }
 }

@@ -1,5 +1,6 @@
 //! What is counted with: no locks, so that the paths that count never wait for each other or for a reader.
 
+use crate::native::NativeBuckets;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -111,6 +112,7 @@ pub struct Histogram {
     buckets: Vec<AtomicU64>,
     /// Bits of an `f64`.
     sum: AtomicU64,
+    pub(crate) native: Option<Box<NativeBuckets>>,
 }
 
 impl Histogram {
@@ -120,6 +122,7 @@ impl Histogram {
             bounds,
             buckets,
             sum: AtomicU64::new(0),
+            native: None,
         }
     }
 
@@ -131,6 +134,9 @@ impl Histogram {
         let at = self.bounds.partition_point(|bound| *bound < value);
         if let Some(bucket) = self.buckets.get(at) {
             bucket.fetch_add(1, Ordering::Relaxed);
+        }
+        if let Some(native) = &self.native {
+            native.observe(value);
         }
         let add = |bits: u64| Some((f64::from_bits(bits) + value).to_bits());
         // It always succeeds: the closure always gives a value.

@@ -1,4 +1,4 @@
-//! Metrics in Prometheus' text format.
+//! Metrics in Prometheus' text and protobuf formats.
 //!
 //! What it is: counters, gauges and histograms on atomics, and a [`Registry`] that names them. What it is not: a server,
 //! or a global. Each component has its own registry, so that components in one process do not report each other's series.
@@ -13,9 +13,11 @@ mod family;
 mod health_checks;
 mod instruments;
 pub mod lint;
+mod native;
 mod owner;
 mod page;
 pub mod process;
+mod protobuf;
 mod registry;
 mod samples;
 mod series;

@@ -1,6 +1,8 @@
-//! Prometheus' text format, version 0.0.4.
+//! The response to a scrape, in Prometheus' text format 0.0.4 or in its protobuf format.
 
 use super::instruments::Histogram;
+use crate::protobuf::{self, MetricFamily};
+use prost::Message;
 use std::fmt::Write;
 
 /// Labels of a sample.
@@ -11,6 +13,8 @@ pub type Labels<'a> = &'a [(&'a str, &'a str)];
 pub struct Page {
     text: String,
     helps: &'static str,
+    /// The content of a page in the protobuf format, which has no text.
+    families: Option<Vec<MetricFamily>>,
 }
 
 /// As Go prints numbers (`%g`): with an exponent from a million on, and below a ten-thousandth.
@@ -44,14 +48,55 @@ impl Page {
     /// A page whose families are described in `helps`: a line for each, with its name, a space and a sentence.
     pub fn with_helps(helps: &'static str) -> Page {
         Page {
-            text: String::new(),
             helps,
+            ..Page::default()
         }
+    }
+
+    pub(crate) fn new(is_protobuf: bool, helps: &'static str) -> Page {
+        Page {
+            families: is_protobuf.then(Vec::new),
+            ..Page::with_helps(helps)
+        }
+    }
+
+    pub(crate) fn append(&mut self, other: Page) {
+        self.text.push_str(&other.text);
+        if let Some(families) = &mut self.families {
+            families.extend(other.families.unwrap_or_default());
+        }
+    }
+
+    /// Returns the `Content-Type` of [`Page::into_bytes`].
+    pub fn content_type(&self) -> &'static str {
+        match self.families {
+            Some(_) => protobuf::CONTENT_TYPE,
+            None => crate::CONTENT_TYPE,
+        }
+    }
+
+    /// Returns what was written, in the page's format.
+    pub fn into_bytes(self) -> Vec<u8> {
+        let Some(families) = self.families else {
+            return self.text.into_bytes();
+        };
+        families
+            .iter()
+            .filter(|family| !family.is_empty())
+            .flat_map(Message::encode_length_delimited_to_vec)
+            .collect()
+    }
+
+    fn protobuf_family(&mut self) -> Option<&mut MetricFamily> {
+        self.families.as_mut()?.last_mut()
     }
 
     /// Begins a family; `kind` is `counter`, `gauge` or `histogram`.
     pub fn describe(&mut self, name: &str, kind: &str, help: &str) {
         debug_assert!(!help.is_empty(), "{name} has no help text");
+        if let Some(families) = &mut self.families {
+            return families.push(MetricFamily::new(name, kind, help));
+        }
         // Writing to a string cannot fail, here and below.
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
@@ -65,6 +110,9 @@ impl Page {
 
     /// One series of the current family.
     pub fn sample(&mut self, name: &str, labels: Labels<'_>, value: f64) {
+        if let Some(family) = self.protobuf_family() {
+            return family.add_sample(labels, value);
+        }
         self.text.push_str(name);
         self.labels(labels, None);
         let _ = writeln!(self.text, " {}", number(value));
@@ -119,6 +167,9 @@ impl Page {
 
     /// One histogram of the current family.
     pub fn histogram_sample(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
+        if let Some(family) = self.protobuf_family() {
+            return family.add_histogram(labels, histogram);
+        }
         let (buckets, count, sum) = histogram.read();
         let bounds = buckets.iter().map(|(bound, below)| (number(*bound), *below));
         for (bound, below) in bounds.chain([("+Inf".to_owned(), count)]) {

@@ -1,11 +1,13 @@
 //! The metrics of one component, by name.
 
 use crate::family::{AnyFamily, Instrument};
+use crate::native::NativeBuckets;
 use crate::{Computed, Counter, Family, Gauge, Histogram, Owner, Page, process};
 use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 type Text = &'static str;
 
@@ -18,7 +20,10 @@ struct Entry {
 /// The metrics of one component; clones share them. Asking for a name again gives the same family, so a part that
 /// restarts goes on counting.
 #[derive(Clone, Default)]
-pub struct Registry(Arc<Mutex<BTreeMap<Text, Entry>>>);
+pub struct Registry {
+    entries: Arc<Mutex<BTreeMap<Text, Entry>>>,
+    has_native_histograms: Arc<AtomicBool>,
+}
 
 impl std::fmt::Debug for Registry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -51,16 +56,18 @@ impl Registry {
         bounds: &[f64],
     ) -> Arc<Family<Histogram>> {
         let bounds = bounds.to_vec();
-        self.register(
-            name,
-            help,
-            Family::new(labels, Box::new(move || Histogram::new(bounds.clone()))),
-        )
+        let has_native_histograms = self.has_native_histograms.clone();
+        let new_histogram = move || {
+            let mut histogram = Histogram::new(bounds.clone());
+            histogram.native = Some(Box::new(NativeBuckets::new(has_native_histograms.clone())));
+            histogram
+        };
+        self.register(name, help, Family::new(labels, Box::new(new_histogram)))
     }
 
     /// Reports `family` under a second name too.
     pub fn alias(&self, name: Text, help: Text, family: Arc<Family<Histogram>>) {
-        self.0.lock().insert(name, Entry { help, family });
+        self.entries.lock().insert(name, Entry { help, family });
     }
 
     fn register<I: Instrument>(&self, name: Text, help: Text, family: Family<I>) -> Arc<Family<I>> {
@@ -69,14 +76,14 @@ impl Registry {
             help,
             family: new.clone(),
         };
-        let known: Arc<dyn Any + Send + Sync> = self.0.lock().entry(name).or_insert(entry).family.clone();
+        let known: Arc<dyn Any + Send + Sync> = self.entries.lock().entry(name).or_insert(entry).family.clone();
         debug_assert!(known.is::<Family<I>>(), "{name} has two types");
         known.downcast().unwrap_or(new)
     }
 
     /// Drops the series that have both `labels`, and whose values for them `is_gone` selects.
     pub fn forget(&self, labels: [&str; 2], is_gone: &dyn Fn([&str; 2]) -> bool) {
-        self.0
+        self.entries
             .lock()
             .values()
             .for_each(|entry| entry.family.forget(labels, is_gone));
@@ -105,13 +112,24 @@ impl Registry {
 
     /// Every series, followed by those of the process.
     pub fn render(&self) -> String {
-        let mut page = self.page();
-        process::write(&mut page);
-        page.into_text()
+        self.scrape("").into_text()
     }
 
-    pub(crate) fn page(&self) -> Page {
-        let (entries, mut page) = (self.0.lock().clone(), Page::default());
+    /// Switches native histograms on or off. Call it before the first observation.
+    pub fn set_native_histograms(&self, is_enabled: bool) {
+        self.has_native_histograms.store(is_enabled, Ordering::Relaxed);
+    }
+
+    /// Returns every series and those of the process, in the format that suits the request's `Accept` header.
+    pub fn scrape(&self, accept: &str) -> Page {
+        let is_protobuf = self.has_native_histograms.load(Ordering::Relaxed) && crate::protobuf::is_preferred(accept);
+        let mut page = self.write(Page::new(is_protobuf, ""));
+        process::write(&mut page);
+        page
+    }
+
+    pub(crate) fn write(&self, mut page: Page) -> Page {
+        let entries = self.entries.lock().clone();
         for (name, entry) in entries {
             entry.family.write(&mut page, name, entry.help);
         }

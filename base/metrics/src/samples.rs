@@ -9,14 +9,30 @@ use std::collections::BTreeMap;
 pub struct Samples {
     families: BTreeMap<String, Page>,
     helps: &'static str,
+    is_protobuf: bool,
 }
 
 impl Samples {
     /// See [`Page::with_helps`].
     pub fn with_helps(helps: &'static str) -> Samples {
         Samples {
-            families: BTreeMap::new(),
             helps,
+            ..Samples::default()
+        }
+    }
+
+    /// Creates samples in the format of `page`, to which [`Samples::append_to`] adds them.
+    pub fn for_page(page: &Page, helps: &'static str) -> Samples {
+        Samples {
+            is_protobuf: page.content_type() != crate::CONTENT_TYPE,
+            ..Samples::with_helps(helps)
+        }
+    }
+
+    /// Adds all families to `page`.
+    pub fn append_to(self, page: &mut Page) {
+        for family in self.families.into_values() {
+            page.append(family);
         }
     }
 
@@ -42,7 +58,10 @@ impl Samples {
         if let Some(page) = self.families.get_mut(name) {
             return sample(page);
         }
-        let page = self.families.entry(name.into()).or_insert(Page::with_helps(self.helps));
+        let page = self
+            .families
+            .entry(name.into())
+            .or_insert(Page::new(self.is_protobuf, self.helps));
         describe(page, if name.ends_with("_total") { "counter" } else { "gauge" });
         sample(page);
     }

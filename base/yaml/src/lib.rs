@@ -42,6 +42,15 @@ pub fn parse(bytes: &[u8]) -> Result<Value, Error> {
 
 /// Reads the documents of a manifest, without the empty ones. As for kubectl, a line `---` separates them.
 pub fn parse_all(bytes: &[u8]) -> Result<Vec<Value>, Error> {
+    parse_each(bytes, |document| Ok(document.value))
+}
+
+/// Like [`parse_all`], and a repeated key is an error.
+pub fn parse_all_strictly(bytes: &[u8]) -> Result<Vec<Value>, Error> {
+    parse_each(bytes, |document| document.duplicate.map_or(Ok(document.value), Err))
+}
+
+fn parse_each(bytes: &[u8], value_of: fn(Document) -> Result<Value, Error>) -> Result<Vec<Value>, Error> {
     let mut documents = vec![String::new()];
     for line in keelson_stdx::decode_text(bytes).map_err(Error)?.split_inclusive('\n') {
         let rest = line.strip_prefix("---").map(str::trim);
@@ -53,7 +62,7 @@ pub fn parse_all(bytes: &[u8]) -> Result<Vec<Value>, Error> {
     let mut values = Vec::new();
     for text in documents {
         let located = |error| Error(format!("document {}: {error}", values.len() + 1));
-        let value = tree::build(&text, Scalars::Typed).map_err(located)?.value;
+        let value = tree::build(&text, Scalars::Typed).and_then(value_of).map_err(located)?;
         values.extend(Some(value).filter(|value| !value.is_null()));
     }
     Ok(values)

@@ -205,6 +205,9 @@ pub fn run() -> Result<()> {
     let mut command = help::grouped(Cli::command());
     let arguments = keelson_standalone::command_line(std::env::args_os().collect());
     let matches = command.try_get_matches_from_mut(explain::separate_kind_and_name(arguments));
+    if let Ok(matches) = &matches {
+        crate::state::config::shown_flags::record_command_line(&command, matches);
+    }
     let parsed =
         matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
     match parsed.unwrap_or_else(|error| error.exit()).command {

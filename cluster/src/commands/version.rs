@@ -10,7 +10,7 @@ use serde_json::json;
 pub fn print(output: Output) {
     let keelson = env!("CARGO_PKG_VERSION");
     let commit = env!("KEELSON_BUILT_FROM");
-    let kubernetes = KubernetesVersion::DEFAULT.release();
+    let kubernetes = KubernetesVersion::NEWEST.release();
     let supported: Vec<String> = KubernetesVersion::all().map(String::from).collect();
     let is_optimized = version::is_optimized();
     match output {

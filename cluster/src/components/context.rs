@@ -9,6 +9,7 @@ use crate::state::pki::Pki;
 use keelson_client::{Client, Health, Transport};
 use keelson_metrics::Registry;
 use keelson_stdx::failure::{Context as _, Result};
+use keelson_upstream::Features;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,6 +66,8 @@ pub struct Master {
     pub(super) kv: Arc<Mutex<Option<keelson_kvstore::Kv>>>,
     pub controller_metrics: Registry,
     pub scheduler_metrics: Registry,
+    pub controller_features: Features,
+    pub scheduler_features: Features,
 }
 
 impl Context {

@@ -56,11 +56,13 @@ pub use running::{Cluster, Ended, Exit};
 use crate::host::containerd::Setup;
 use crate::operations::options::{self, ComponentOptions, ControlPlaneOptions};
 use crate::state::State;
+use crate::state::config::shown_flags;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use keelson_apiserver::endpoints::component_registry;
 use keelson_client::Client;
 use keelson_stdx::failure::Result;
+use keelson_upstream::Features;
 use loopback::LoopbackTransport;
 use std::sync::Arc;
 use supervisor::Supervisor;
@@ -73,7 +75,16 @@ const IN_PROCESS: &str = "in-process";
 /// Starts everything and returns at once.
 pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Result<Cluster> {
     let stop = CancellationToken::new();
-    let ctx = context(Supervisor::new(stop.clone()), layout, state)?;
+    for (component, arguments) in [
+        ("kube-apiserver", &state.apiserver_args),
+        ("kube-controller-manager", &state.master.kube_controller_manager_arg),
+        ("kube-scheduler", &state.master.kube_scheduler_arg),
+        ("kube-proxy", &state.node.kube_proxy_arg),
+        ("kubelet", &state.node.kubelet_arg),
+    ] {
+        shown_flags::record_arguments(component, arguments);
+    }
+    let ctx = context(Supervisor::new(stop.clone()), layout, state, &settings)?;
     if let Some(master) = &ctx.master {
         control_plane(&ctx, master, settings.control_plane);
     }
@@ -131,7 +142,13 @@ fn node(
     kubelet::start(ctx, kubelet, network_policy::start(ctx))
 }
 
-fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Context> {
+fn context(supervisor: Supervisor, layout: &Layout, state: &State, settings: &ComponentOptions) -> Result<Context> {
+    let controller_features = settings.control_plane.controllers.features;
+    let scheduler_features = settings.control_plane.scheduler.features;
+    let proxy_features = settings
+        .proxy
+        .as_ref()
+        .map_or(Features::new(state.cluster.kubernetes()), |tuning| tuning.features());
     let master = state.is_master().then(|| {
         let current = Arc::new(watch::Sender::new(None));
         Master {
@@ -144,8 +161,10 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
             members: watch::Sender::new(None),
             store: watch::Sender::new(None),
             kv: Arc::default(),
-            controller_metrics: component_registry(state.cluster.kubernetes()),
-            scheduler_metrics: component_registry(state.cluster.kubernetes()),
+            controller_metrics: component_registry(controller_features),
+            controller_features,
+            scheduler_metrics: component_registry(scheduler_features),
+            scheduler_features,
         }
     });
     let node = match &master {
@@ -173,7 +192,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         informers: Arc::default(),
         shared: Arc::default(),
         node_metrics: context::NodeMetrics {
-            proxy: component_registry(state.cluster.kubernetes()),
+            proxy: component_registry(proxy_features),
             dns: Default::default(),
             ingress: Default::default(),
         },

@@ -5,6 +5,11 @@ use crate::operations::options::proxy::Tuning;
 use crate::state::Part;
 use keelson_proxy::{Family, Options, PodTraffic};
 use keelson_stdx::failure::Context as _;
+use keelson_upstream::Features;
+use std::net::Ipv4Addr;
+
+/// The port on which load balancers check whether a node forwards traffic.
+const HEALTH_PORT: u16 = 10256;
 
 /// Upstream's role `system:node-proxier` is bound to this user too.
 pub(super) static IDENTITY: Identity = Identity {
@@ -21,7 +26,11 @@ pub fn start(ctx: &Context, tuning: Option<Tuning>) {
         }
         return;
     }
+    let opens_ports = state.cluster.is_enabled(Part::MetricsPorts);
     let mut options = Options {
+        features: Features::new(state.cluster.kubernetes()),
+        healthz_address: opens_ports.then_some((Ipv4Addr::UNSPECIFIED, HEALTH_PORT).into()),
+        second_metrics_address: opens_ports.then_some((Ipv4Addr::LOCALHOST, super::monitoring::PROXY_PORT).into()),
         node_ips: state.node_ips.clone(),
         families: Family::ALL
             .into_iter()
@@ -49,7 +58,7 @@ pub fn start(ctx: &Context, tuning: Option<Tuning>) {
             .link_ips()
             .first()
             .map(|ip| (*ip, super::monitoring::PROXY_PORT).into())
-            .filter(|_| state.cluster.is_enabled(Part::MetricsPorts)),
+            .filter(|_| opens_ports),
         ..Options::new(state.node_name.clone(), ctx.layout.nft_table())
     };
     if let Some(tuning) = tuning {

@@ -56,7 +56,7 @@ impl Settings {
         let mut cluster = ClusterSettings {
             pod_cidrs,
             service_cidrs,
-            kubernetes_version: Some(self.kubernetes.unwrap_or(KubernetesVersion::DEFAULT)),
+            kubernetes_version: Some(self.kubernetes.unwrap_or(KubernetesVersion::NEWEST)),
             ..ClusterSettings::default()
         };
         // The stored default is off, so that an upgrade stops no traffic.

@@ -36,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Names under which this program is that component.
-const NAMES: [&str; 5] = ["kube-apiserver", MANAGER, "kube-proxy", "kube-scheduler", "kubelet"];
+pub const NAMES: [&str; 5] = ["kube-apiserver", MANAGER, "kube-proxy", "kube-scheduler", "kubelet"];
 
 /// The command line with the component as its subcommand, where the program was started under a component's name.
 pub fn command_line(mut args: Vec<OsString>) -> Vec<OsString> {

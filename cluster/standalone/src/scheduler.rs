@@ -100,7 +100,8 @@ pub async fn run(args: SchedulerArgs) -> Result<()> {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    let metrics = component_registry(version);
+    let features = options.features;
+    let metrics = component_registry(features);
     options.leader_election = args.election.election(NAME)?;
     options.metrics = metrics.clone();
     let Resolved {
@@ -132,7 +133,7 @@ pub async fn run(args: SchedulerArgs) -> Result<()> {
     let stop = CancellationToken::new();
     let _end = stop.clone().drop_guard();
     let work = keelson_scheduler::run(options, client()?, stop.clone());
-    let pages = Pages::new(metrics, Some(configz(document)));
+    let pages = Pages::new(NAME, features, metrics, Some(configz(document)));
     args.serving.serve(NAME, args.secure_port, pages, stop.clone()).await?;
     super::until_signal("the scheduler", work, &stop).await
 }

@@ -87,7 +87,16 @@ fn every_gate_that_is_on_upstream_has_a_status() {
 
 #[test]
 fn the_code_follows_exactly_the_gates_that_are_called_built() {
-    let directories = ["apiserver", "controllers", "kubelet", "machinery/src", "scheduler"];
+    let directories = [
+        "apiserver",
+        "base/status-pages",
+        "cluster/standalone/src/kubelet",
+        "controllers",
+        "kubelet",
+        "machinery/src",
+        "machinery/pods/src",
+        "scheduler",
+    ];
     let code = directories.map(|name| source(&Path::new(ROOT).join(name))).concat();
     let words = code
         .split("Gate::")
@@ -262,8 +271,12 @@ fn every_version_has_upstreams_roles_and_bindings() {
 /// Components hold objects in the Rust types of 1.35, and lose other fields when they copy or replace one.
 #[test]
 fn no_stored_field_is_unknown_to_the_components() {
-    /// The later fields that are safe, because their only writer uses JSON.
-    const WRITTEN_AS_JSON: &[&str] = &["HorizontalPodAutoscalerCondition.observedGeneration"];
+    /// The later fields that are safe, because components write them as JSON, patch around them, or only read them.
+    const WRITTEN_AS_JSON: &[&str] = &[
+        "CSIDriverSpec.preventPodSchedulingIfMissing",
+        "ResourceHealth.message",
+        "HorizontalPodAutoscalerCondition.observedGeneration",
+    ];
     let is_stored = |field: &schema::Field| {
         field
             .gates

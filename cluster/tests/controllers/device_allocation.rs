@@ -9,7 +9,7 @@ const DRIVER: &str = "gpu.example.com";
 const CLAIMS: &str = "namespaces/default/resourceclaims";
 const DEVICE: &str = "/status/allocation/devices/results/0/device";
 
-fn resources(w: &World, path: &str) -> Collection {
+pub fn resources(w: &World, path: &str) -> Collection {
     w.collection(&format!("resource.k8s.io/v1/{path}"))
 }
 

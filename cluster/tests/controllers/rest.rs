@@ -28,7 +28,9 @@ impl World {
     /// Creates a pod with one container and the rest of `spec`.
     pub async fn create_pod(&self, name: &str, mut spec: Value) -> Value {
         self.core("serviceaccounts").await_set("default", "/metadata").await;
-        spec["containers"] = json!([{"name": "c", "image": "i"}]);
+        if spec["containers"].is_null() {
+            spec["containers"] = json!([{"name": "c", "image": "i"}]);
+        }
         self.core("pods").create(name, json!({"spec": spec})).await
     }
 

@@ -379,7 +379,7 @@ fn about(c: &Cluster) {
     let p = c.try_kubectl("auth can-i list secrets --as=system:serviceaccount:default:default");
     assert_eq!(p.out.trim(), "no", "{}", p.err);
     assert!(c.kubectl("auth whoami").contains("kubernetes-admin"));
-    assert!(c.kubectl("version").contains("Server Version: v1.35"));
+    assert!(c.kubectl("version").contains("Server Version: v1.37"));
     c.kubectl("top --help");
 }
 

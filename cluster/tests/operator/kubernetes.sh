@@ -84,11 +84,14 @@ refuses 'Pod default/tls: it sets spec.volumes' keelson upgrade --kubernetes 1.3
 kubectl delete pod tls
 refuses 'ClusterTrustBundle later' keelson upgrade --kubernetes 1.35
 kubectl delete clustertrustbundle later
+echo '{"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": "disks"}, "spec": {}}' | kubectl create -f -
+prints preventPodScheduling kubectl get csidriver disks -o json
 keelson upgrade --kubernetes 1.35
 prints '"minor": "35"' kubectl get --raw /version
 fails kubectl get --raw /apis/certificates.k8s.io/v1/clustertrustbundles
 eventually refuses NotFound kubectl get apiservice v1.storagemigration.k8s.io
 kubectl get statefulset db -o json | fails grep maxUnavailable
+kubectl get csidriver disks -o json | fails grep preventPodScheduling
 workloads | cmp - workloads.txt
 roles | diff - roles.txt
 END

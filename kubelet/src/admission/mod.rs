@@ -190,7 +190,7 @@ impl Admission {
             .iter()
             .flat_map(|status| status.allocatable.iter().flatten());
         let extended = listed
-            .filter(|(name, _)| name.contains('/'))
+            .filter(|(name, _)| name.contains('/') && !crate::devices::comes_from_claim(pod, name))
             .map(|(name, amount)| (name.clone(), resources::parse(amount).value()));
         let mut lacking = crate::pod::huge_pages::requested(pod);
         lacking.retain(|name| self.allocatable.iter().all(|(known, _)| known != name));
@@ -249,6 +249,18 @@ impl Admission {
         let burstable = ledger.pods.values().filter(|held| held.qos == Qos::Burstable);
         self.cgroups
             .weigh_burstable(burstable.map(|held| held.request("cpu")).fold(0, i64::saturating_add));
+        if self.cgroups.protects_memory {
+            let requested = |qos| {
+                ledger
+                    .pods
+                    .values()
+                    .filter(|held| held.qos == qos)
+                    .map(|held| held.request("memory"))
+                    .fold(0, i64::saturating_add)
+            };
+            self.cgroups
+                .protect_classes(requested(Qos::Guaranteed), requested(Qos::Burstable));
+        }
         drop(ledger);
         granted.iter().for_each(|uid| (self.wake)(uid));
     }

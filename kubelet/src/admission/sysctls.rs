@@ -16,6 +16,8 @@ const SAFE: &[(&str, (u32, u32))] = &[
     ("net.ipv4.tcp_fin_timeout", (4, 6)),
     ("net.ipv4.tcp_rmem", (4, 15)),
     ("net.ipv4.tcp_wmem", (4, 15)),
+    ("net.ipv4.tcp_notsent_lowat", (4, 6)),
+    ("net.ipv4.tcp_slow_start_after_idle", (4, 15)),
 ];
 
 /// `net/ipv4/conf/eth0.1/x` and `net.ipv4.conf.eth0/1.x` are the same: the latter is what runtimes take.

@@ -1,5 +1,6 @@
 //! Reads what a cgroup has used, from the files of v1 or v2.
 use super::Cgroups;
+use super::pressure::Pressure;
 use k8s_openapi::api::core::v1::Pod;
 use std::collections::BTreeMap;
 use std::fs;
@@ -149,6 +150,11 @@ impl<'a> Group<'a> {
             page_faults: get("total_pgfault", "pgfault"),
             major_page_faults: get("total_pgmajfault", "pgmajfault"),
         })
+    }
+
+    /// Returns the pressure on one of [`super::pressure::RESOURCES`]. Only cgroup v2 has it.
+    pub fn pressure(&self, resource: &str) -> Option<Pressure> {
+        Pressure::parse(&self.read(&format!("{resource}.pressure"))?)
     }
 
     pub fn oom_kills(&self) -> Option<u64> {

@@ -241,6 +241,30 @@ impl Cri {
         };
         call!(self.runtime, update_container_resources, CALL_TIMEOUT, m).map(|_| ())
     }
+    /// Reports the resources of a resized pod.
+    pub async fn update_sandbox_resources(&self, id: &str, pod: &k8s_openapi::api::core::v1::Pod) -> Result<()> {
+        let (overhead, resources) = crate::pod::resources::sandbox_resources(pod);
+        let request = pb::UpdatePodSandboxResourcesRequest {
+            pod_sandbox_id: id.to_owned(),
+            overhead: Some(overhead),
+            resources: Some(resources),
+        };
+        call!(self.runtime, update_pod_sandbox_resources, CALL_TIMEOUT, request).map(drop)
+    }
+    /// Has the runtime write the state of a running container to an archive. Zero seconds mean the usual timeout.
+    pub async fn checkpoint(&self, id: &str, location: &str, timeout_seconds: u32) -> Result<()> {
+        let timeout = if timeout_seconds == 0 {
+            CALL_TIMEOUT
+        } else {
+            Duration::from_secs(timeout_seconds.into())
+        };
+        let request = pb::CheckpointContainerRequest {
+            container_id: id.to_owned(),
+            location: location.to_owned(),
+            timeout: timeout.as_secs() as i64,
+        };
+        call!(self.runtime, checkpoint_container, timeout, request).map(drop)
+    }
     pub async fn reopen_log(&self, id: &str) -> Result<()> {
         let m = pb::ReopenContainerLogRequest {
             container_id: id.to_owned(),

@@ -16,3 +16,5 @@ pub const POD_GRACE_PERIOD: &str = "io.kubernetes.pod.terminationGracePeriod";
 /// Our own two, for the order in which containers end when no API server says it.
 pub const SIDECAR_RANK: &str = "io.keelson.container.sidecarRank";
 pub const POD_PRIORITY: &str = "io.keelson.pod.priority";
+/// How often all containers of the pod had been restarted when this one was created. It is absent for never.
+pub const ROUND: &str = "io.keelson.container.round";

@@ -29,6 +29,8 @@ pub struct ContainerView {
     /// `name@digest`, or the id of an image that no registry has.
     pub image_ref: String,
     pub restart_count: u32,
+    /// See [`labels::ROUND`].
+    pub round: u32,
     pub hash: String,
     pub termination_message_path: String,
     pub termination_message_policy: String,
@@ -60,6 +62,7 @@ impl ContainerView {
             user: s.user.and_then(|u| u.linux),
             name: s.labels.get(labels::CONTAINER_NAME).cloned().unwrap_or(metadata.name),
             restart_count: take(labels::RESTART_COUNT).parse().unwrap_or(metadata.attempt),
+            round: take(labels::ROUND).parse().unwrap_or(0),
             hash: take(labels::CONTAINER_HASH),
             termination_message_policy: take(labels::TERMINATION_MESSAGE_POLICY),
             termination_message_path: path,

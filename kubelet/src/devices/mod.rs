@@ -5,14 +5,19 @@
 mod cdi;
 mod checkpoint;
 mod dra;
+pub mod health;
 mod plugin;
 mod pod_resources;
-mod socket;
+pub mod socket;
 
+pub use checkpoint::Checkpoint;
+pub use dra::comes_from_claim;
 pub use plugin::Unavailable;
 
 use crate::Options;
 use crate::agent::Agent;
+use crate::node::machine::Machine;
+use crate::placement::Placement;
 use crate::plugins::Handler;
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -22,6 +27,7 @@ use keelson_stdx::Backoff;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -31,15 +37,53 @@ const ORPHAN_RETRY_MAX: Duration = Duration::from_secs(30);
 pub struct Devices {
     pub plugins: plugin::Plugins,
     pub claims: dra::Claims,
+    /// It is `None` without a CPU, memory or topology manager.
+    pub placement: Option<Placement>,
+    health_changed: Arc<Notify>,
 }
 
 impl Devices {
     /// Reads the checkpoints.
-    pub fn open(options: &Options, client: &Client, stop: &CancellationToken) -> crate::Result<Self> {
+    pub fn open(
+        options: &Options,
+        machine: &Machine,
+        client: &Client,
+        stop: &CancellationToken,
+    ) -> crate::Result<Self> {
+        let health_changed = Arc::new(Notify::new());
         Ok(Devices {
             plugins: plugin::Plugins::open(&options.root_dir)?,
-            claims: dra::Claims::open(options, client, stop)?,
+            claims: dra::Claims::open(options, client, health_changed.clone(), stop)?,
+            placement: Placement::open(options, machine)?,
+            health_changed,
         })
+    }
+
+    /// Gives a pod its own CPUs and memory, and the devices of plugins that are close to them.
+    pub async fn admit(&self, pod: &Pod) -> Result<(), Unavailable> {
+        let Some(placement) = &self.placement else {
+            return self.plugins.admit(pod, None).await;
+        };
+        let _turn = placement.admitting.lock().await;
+        placement.admit(pod, self.plugins.supplies(pod))?;
+        self.plugins.admit(pod, Some(placement)).await
+    }
+
+    /// Gives CPUs of its own to a pod that ran before a manager was turned on. It keeps its devices.
+    pub async fn adopt(&self, pod: &Pod) {
+        let Some(placement) = &self.placement else { return };
+        let _turn = placement.admitting.lock().await;
+        if let Err(error) = placement.admit(pod, Default::default()) {
+            tracing::warn!(pod = pod.full_name(), %error, "the pod stays on the shared CPUs until it is replaced");
+        }
+    }
+
+    /// Frees what [`Devices::admit`] has given.
+    pub fn release(&self, uid: &str) {
+        self.plugins.release(uid);
+        if let Some(placement) = &self.placement {
+            placement.release(uid);
+        }
     }
 }
 
@@ -50,13 +94,20 @@ pub fn start(agent: &Arc<Agent>, tasks: &TaskTracker) -> [Arc<dyn Handler>; 2] {
         (plugin::FOLDER, registrar.routes()),
         ("pod-resources", pod_resources::routes(agent.clone())),
     ] {
-        let dir = agent.options.root_dir.join(folder);
-        match socket::bind(&dir) {
-            Ok(listener) => drop(tasks.spawn(socket::serve(listener, routes, agent.stop.clone()))),
-            // Pods without devices run all the same.
-            Err(error) => tracing::error!(dir = %dir.display(), %error, "open kubelet.sock"),
-        }
+        socket::start(
+            &agent.options.root_dir.join(folder),
+            "kubelet.sock",
+            routes,
+            tasks,
+            &agent.stop,
+        );
     }
+    tasks.spawn(
+        agent
+            .stop
+            .clone()
+            .run_until_cancelled_owned(health::wake_pods(agent.clone())),
+    );
     [Arc::new(registrar), Arc::new(agent.devices.claims.drivers.clone())]
 }
 
@@ -66,7 +117,7 @@ pub async fn edits(agent: &Agent, pod: &Pod, c: &Container) -> Result<cri::Conta
     let claimed = agent.devices.claims.of_container(pod, c)?;
     let names = claimed
         .into_iter()
-        .flat_map(|(_, devices)| devices)
+        .flat_map(|used| used.devices)
         .flat_map(|device| device.cdi_ids);
     edits.cdi_devices.extend(names.map(|name| cri::CdiDevice { name }));
     let mut seen = BTreeSet::new();
@@ -99,6 +150,7 @@ pub fn apply(edits: cri::ContainerConfig, config: &mut cri::ContainerConfig) {
 /// Gives back what pods hold that were deleted while no agent ran. Call it once, after the first list of pods.
 pub fn release_orphans(agent: &Arc<Agent>, spared: &std::collections::BTreeSet<String>) {
     let mut orphans = &agent.devices.plugins.pods() | &agent.devices.claims.pods();
+    orphans.extend(agent.devices.placement.iter().flat_map(Placement::pods));
     for pod in agent.pods.list() {
         orphans.remove(pod.uid());
     }
@@ -118,6 +170,6 @@ async fn release_orphan(agent: &Agent, uid: &str) -> Result<(), String> {
     if agent.cri.pod_view(uid).await.map_err(|e| e.to_string())?.any_running() {
         return Err("its containers still run".to_owned());
     }
-    agent.devices.plugins.release(uid);
+    agent.devices.release(uid);
     agent.devices.claims.unprepare(uid).await
 }

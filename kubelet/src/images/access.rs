@@ -6,6 +6,7 @@
 //! `image_manager/pulling` names what is being pulled, `image_manager/pulled` says how an image came; files and their
 //! format are upstream's. A crash between the two leaves the name under `pulling`. The next process then gives the image
 //! a record that lets nobody in.
+use super::verification::ImageVerification;
 use crate::registry_auth::{Login, ObjectId, Owner};
 use crate::{Error, Result};
 use jiff::Timestamp;
@@ -274,6 +275,12 @@ impl Access {
         }
     }
 
+    /// Returns whether every pod may use the image under this policy.
+    pub fn is_open_under(&self, policy: &ImageVerification, image: &str, image_ref: &str) -> bool {
+        let is_exempt_or_pulled = || policy.exempts_imported(bare(image)) || self.record(image_ref).is_some();
+        matches!(policy, ImageVerification::Never) || (is_exempt_or_pulled() && self.is_open(image, image_ref))
+    }
+
     /// Whether a pod with these logins may use the image without asking its registry.
     pub fn knows_any(&self, image: &str, image_ref: &str, logins: &[Login]) -> bool {
         let _turn = self.pulls.lock();
@@ -372,5 +379,29 @@ mod tests {
         assert!(next.is_open("x/y:1", "id"));
         fs::write(next.path("pulled", "id"), "{").unwrap();
         assert!(!next.is_open("x/y:1", "id") && !next.knows_any("x/y:1", "id", &[login()]));
+    }
+
+    #[test]
+    fn the_policy_decides_which_images_need_credentials() {
+        let directory = tempfile::tempdir().unwrap();
+        let access = Access::new(directory.path());
+        access.begin("public:1").unwrap().record("public:1", None);
+        access.begin("team/private:1").unwrap().arrived();
+        let images = ["public:1", "team/private:1", "team/imported:1", "teammate/imported:1"];
+        for (policy, expected) in [
+            (ImageVerification::Never, [true; 4]),
+            (ImageVerification::PulledImages, [true, false, true, true]),
+            (
+                ImageVerification::AllExcept(vec!["team/*".into()]),
+                [true, false, true, false],
+            ),
+            (ImageVerification::AllExcept(Vec::new()), [true, false, false, false]),
+        ] {
+            assert_eq!(
+                images.map(|image| access.is_open_under(&policy, image, image)),
+                expected,
+                "{policy:?}"
+            );
+        }
     }
 }

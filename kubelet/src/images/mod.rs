@@ -3,6 +3,7 @@ mod access;
 pub mod collect;
 pub mod reference;
 mod usage;
+pub mod verification;
 
 use crate::agent::Agent;
 use crate::limits::IMAGE_BYTES_MAX;
@@ -183,7 +184,10 @@ impl Images {
     }
 
     async fn may_use(&self, agent: &Agent, pod: &Pod, image: &str, reference: &Reference, image_ref: &str) -> bool {
-        if self.access.is_open(image, image_ref) {
+        if self
+            .access
+            .is_open_under(&agent.options.image_verification, image, image_ref)
+        {
             return true;
         }
         let logins = registry_auth::logins(agent, pod, &reference.repository).await;

@@ -231,6 +231,10 @@ async fn write(agent: &Agent, status: &NodeStatus) -> Result<Node> {
         // Addresses merge by type, which would fold the InternalIPs of two families into one.
         addresses.push(json!({"$patch": "replace"}));
     }
+    // This removes the features of a later version, and is no unknown field to a server of an earlier one.
+    if status["declaredFeatures"] == json!([]) {
+        status["declaredFeatures"].take();
+    }
     let patch = Patch::Strategic(json!({ "status": status }));
     Ok(api
         .patch_status(&agent.options.node_name, &PatchParams::default(), &patch)

@@ -87,6 +87,12 @@ pub fn compute(
             system_uuid: machine.system_uuid.clone(),
         }),
         images: (!images.is_empty()).then_some(images),
+        declared_features: Some(
+            keelson_pods::declared_features::declared(&options.features)
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
+        ),
         runtime_handlers: handlers(health),
         features: health.features.map(|f| NodeFeatures {
             supplemental_groups_policy: Some(f.supplemental_groups_policy),

@@ -1,10 +1,15 @@
 //! The resources that the node has agreed to give to a pod's containers (KEP-1287). They differ from those of the
 //! specification while a resize waits for room. The pod's own status keeps them over a restart of the agent.
 use super::PodExt;
-use super::resources::Amounts;
+use super::resources::{Amounts, parse, pod_limits};
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, ResourceRequirements};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use keelson_machinery::quantity::Format;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The name under which [`Resources`] has the pod-level resources. No container can have it.
+const POD_LEVEL: &str = "";
 
 /// By container name.
 pub type Resources = BTreeMap<String, Option<ResourceRequirements>>;
@@ -13,6 +18,7 @@ pub type Resources = BTreeMap<String, Option<ResourceRequirements>>;
 pub fn wanted(pod: &Pod) -> Resources {
     pod.containers()
         .map(|c| (c.name.clone(), c.resources.clone()))
+        .chain([(POD_LEVEL.to_owned(), pod.spec().resources.clone())])
         .collect()
 }
 
@@ -49,7 +55,58 @@ pub fn told(pod: &Pod) -> Resources {
     };
     pod.containers()
         .map(|c| (c.name.clone(), of(c).or_else(|| c.resources.clone())))
+        .chain([(POD_LEVEL.to_owned(), reported_pod_level(pod))])
         .collect()
+}
+
+/// Returns what a pod has as a whole, with its overhead, as its status shows it.
+pub fn of_whole_pod(pod: &Pod) -> ResourceRequirements {
+    let to_api = |list: keelson_pods::ResourceList| {
+        let entries = list
+            .iter()
+            .map(|(name, (quantity, format))| (name.to_string(), Quantity(quantity.to_text(*format))));
+        (!list.is_empty()).then(|| entries.collect())
+    };
+    let enforced = pod_limits(pod);
+    let mut limits = keelson_pods::limits(pod, Default::default());
+    limits.retain(|name, _| match *name {
+        "cpu" => enforced.cpu_quota_us > 0,
+        "memory" => enforced.memory_bytes > 0,
+        _ => true,
+    });
+    ResourceRequirements {
+        requests: to_api(keelson_pods::requests(pod, Default::default())),
+        limits: to_api(limits),
+        claims: None,
+    }
+}
+
+/// Returns the pod-level resources from which [`of_whole_pod`] has made the pod's status.
+fn reported_pod_level(pod: &Pod) -> Option<ResourceRequirements> {
+    let mut resources = pod.spec().resources.clone()?;
+    let Some((status, reported)) = pod
+        .status
+        .as_ref()
+        .and_then(|status| Some((status, status.resources.as_ref()?)))
+    else {
+        return Some(resources);
+    };
+    for (own, reported) in [
+        (&mut resources.requests, &status.allocated_resources),
+        (&mut resources.limits, &reported.limits),
+    ] {
+        for (name, format) in [("cpu", Format::DecimalSi), ("memory", Format::BinarySi)] {
+            let amount = |list: &Option<BTreeMap<String, Quantity>>| list.as_ref()?.get(name).map(parse);
+            if let Some(own) = own
+                && own.remove(name).is_some()
+                && let Some(total) = amount(reported)
+            {
+                let overhead = amount(&pod.spec().overhead).unwrap_or_default();
+                own.insert(name.into(), Quantity(total.saturating_sub(overhead).to_text(format)));
+            }
+        }
+    }
+    Some(resources)
 }
 
 /// Whether a container gets the same by both; of what can be resized, CPU and memory.
@@ -63,11 +120,13 @@ pub fn applied(pod: &Arc<Pod>, resources: &Resources) -> Arc<Pod> {
         let agreed = resources.get(&c.name);
         agreed.is_some_and(|r| !same(r.as_ref(), c.resources.as_ref()))
     };
-    if !pod.containers().any(differs) {
+    let pod_level = resources.get(POD_LEVEL).unwrap_or(&pod.spec().resources);
+    if !pod.containers().any(differs) && same(pod_level.as_ref(), pod.spec().resources.as_ref()) {
         return pod.clone();
     }
     let mut changed = Pod::clone(pod);
     if let Some(spec) = &mut changed.spec {
+        spec.resources.clone_from(pod_level);
         for c in spec
             .containers
             .iter_mut()

@@ -23,6 +23,11 @@ pub struct Pool {
 impl Pool {
     /// One pool for each size that the kernel supports. Most are empty.
     pub fn detect(sysfs: &Path) -> Vec<Pool> {
+        Pool::read_all(&sysfs.join("kernel/mm/hugepages"))
+    }
+
+    /// Returns the pools in a directory of sysfs: those of the machine, or of one NUMA node.
+    pub fn read_all(directory: &Path) -> Vec<Pool> {
         let read = |entry: fs::DirEntry| {
             let kib: i64 = entry
                 .file_name()
@@ -42,7 +47,7 @@ impl Pool {
                 bytes: page_bytes.checked_mul(pages)?,
             })
         };
-        let entries = fs::read_dir(sysfs.join("kernel/mm/hugepages")).into_iter().flatten();
+        let entries = fs::read_dir(directory).into_iter().flatten();
         let mut pools: Vec<Pool> = entries.flatten().filter_map(read).collect();
         pools.sort();
         pools

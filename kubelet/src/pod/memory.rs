@@ -1,4 +1,4 @@
-//! How much swap a container gets, and what the OOM killer takes.
+//! How much swap a container gets, when its memory is protected or throttled, and what the OOM killer takes.
 use super::PodExt;
 use super::resources::{Amounts, is_critical};
 use crate::cgroups::Cgroups;
@@ -16,6 +16,10 @@ pub struct MemoryPolicy {
     /// Bytes of swap for each byte of requested memory.
     swap_ratio: f64,
     kill_whole_container: bool,
+    protects_requests: bool,
+    throttling_factor: Option<f64>,
+    /// The limit of a container that has none.
+    allocatable_bytes: i64,
 }
 
 impl MemoryPolicy {
@@ -37,7 +41,13 @@ impl MemoryPolicy {
                 0.0
             }
         };
+        if !cgroup_v2 && (options.protects_requested_memory || options.memory_throttling_factor.is_some()) {
+            tracing::warn!("memoryReservationPolicy and memoryThrottlingFactor need cgroup v2, and have no effect");
+        }
         Ok(MemoryPolicy {
+            protects_requests: options.protects_requested_memory,
+            throttling_factor: options.memory_throttling_factor,
+            allocatable_bytes: machine.allocatable(options).memory_bytes,
             cgroup_v2,
             swap_controller,
             swap_ratio,
@@ -63,6 +73,25 @@ impl MemoryPolicy {
         container: &Container,
         mut resources: pb::LinuxContainerResources,
     ) -> pb::LinuxContainerResources {
+        let requested = Amounts::of(container.resources.as_ref()).memory_request;
+        if self.cgroup_v2 && self.protects_requests {
+            let file = if Qos::of(pod) == Qos::Guaranteed {
+                "memory.min"
+            } else {
+                "memory.low"
+            };
+            resources.unified.insert(file.into(), requested.to_string());
+        }
+        if let Some(factor) = self.throttling_factor.filter(|_| self.cgroup_v2) {
+            let limit = Some(resources.memory_limit_in_bytes)
+                .filter(|limit| *limit > 0)
+                .unwrap_or(self.allocatable_bytes);
+            let threshold = match ((limit - requested) as f64 * factor) as i64 {
+                ..=0 => "max".to_owned(),
+                headroom => requested.saturating_add(headroom).to_string(),
+            };
+            resources.unified.insert("memory.high".into(), threshold);
+        }
         if self.cgroup_v2 && self.kill_whole_container {
             resources.unified.insert("memory.oom.group".into(), "1".into());
         }
@@ -85,7 +114,7 @@ impl MemoryPolicy {
             let request = |c: &Container| Amounts::of(c.resources.as_ref()).memory_request;
             request(old) != request(new)
                 && self.swap_bytes(current, old).max(self.swap_bytes(wanted, new)) > 0
-                && !super::resources::resize_restarts(new, old.resources.as_ref())
+                && !super::resources::resize_restarts(new, current, wanted)
         })
     }
 }
@@ -98,6 +127,9 @@ mod tests {
     #[test]
     fn only_burstable_memory_is_swapped() {
         let v2 = MemoryPolicy {
+            protects_requests: false,
+            throttling_factor: None,
+            allocatable_bytes: 0,
             cgroup_v2: true,
             swap_controller: true,
             swap_ratio: 0.5,
@@ -122,6 +154,13 @@ mod tests {
             let files = applied(v2, &pod(request, priority)).unified;
             assert_eq!((&*files["memory.swap.max"], &*files["memory.oom.group"]), (swap, "1"));
         }
+        let throttling = MemoryPolicy {
+            protects_requests: true,
+            throttling_factor: Some(0.5),
+            ..v2
+        };
+        let settings = applied(throttling, &pod("200", 0)).unified;
+        assert_eq!([&settings["memory.low"], &settings["memory.high"]], ["200", "500"]);
         let v1 = applied(MemoryPolicy { cgroup_v2: false, ..v2 }, &pod("200", 0));
         assert_eq!((v1.memory_swap_limit_in_bytes, v1.unified.len()), (800, 0));
         assert!(v2.resizes_swap(&pod("200", 0), &pod("300", 0)));

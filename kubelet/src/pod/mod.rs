@@ -1,6 +1,7 @@
 //! What a pod's specification means on a node: pure functions over the API's types.
 pub mod agreed;
 mod containers;
+pub mod cpu_quota;
 pub mod dns;
 pub mod expand;
 pub mod fields;
@@ -133,16 +134,16 @@ pub fn container_policy(pod: &Pod, c: &Container, init: bool) -> RestartPolicy {
 
 /// Whether a container that ended with `exit_code` is started again: by a matching rule, or else by its policy.
 pub fn restarts_after(pod: &Pod, c: &Container, init: bool, exit_code: i32) -> bool {
-    let rules = c
-        .restart_policy_rules
-        .iter()
-        .flatten()
-        .filter(|rule| rule.action == "Restart");
-    let matched = rules.filter_map(|rule| rule.exit_codes.as_ref()).any(|codes| {
-        let listed = codes.values.iter().flatten().any(|code| *code == exit_code);
-        listed == (codes.operator == "In")
-    });
-    matched || container_policy(pod, c, init).restarts(exit_code)
+    matching_restart_action(c, exit_code) == Some("Restart") || container_policy(pod, c, init).restarts(exit_code)
+}
+
+/// Returns the action of the first restart rule that matches an exit code.
+pub fn matching_restart_action(container: &Container, exit_code: i32) -> Option<&str> {
+    container.restart_policy_rules.iter().flatten().find_map(|rule| {
+        let codes = rule.exit_codes.as_ref()?;
+        let is_listed = codes.values.iter().flatten().any(|code| *code == exit_code);
+        (is_listed == (codes.operator == "In")).then_some(rule.action.as_str())
+    })
 }
 
 /// Names the source of a static pod.

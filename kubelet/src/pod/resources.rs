@@ -8,8 +8,8 @@ use keelson_proto::cri as pb;
 
 const CPU_SHARES_MIN: i64 = 2;
 const CPU_SHARES_MAX: i64 = 262_144;
-const CPU_PERIOD_US: i64 = 100_000;
-const CPU_QUOTA_MIN_US: i64 = 1_000;
+pub const CPU_PERIOD_US: i64 = 100_000;
+pub const CPU_QUOTA_MIN_US: i64 = 1_000;
 
 const OOM_GUARANTEED: i64 = -997;
 const OOM_BEST_EFFORT: i64 = 1000;
@@ -200,9 +200,30 @@ pub fn in_force(asked: &Amounts, now: &pb::LinuxContainerResources) -> InForce {
     }
 }
 
-/// Whether the container's resizePolicy wants a restart for the change from `old` to what it has now.
-pub fn resize_restarts(c: &Container, old: Option<&ResourceRequirements>) -> bool {
-    let (old, new) = (Amounts::of(old), Amounts::of(c.resources.as_ref()));
+/// Whether the container's resizePolicy wants a restart when its pod changes from `current` to `wanted`.
+pub fn resize_restarts(c: &Container, current: &Pod, wanted: &Pod) -> bool {
+    let with_inherited_limits = |pod: &Pod| {
+        let own = Amounts::of(
+            pod.container(&c.name)
+                .and_then(|container| container.resources.as_ref()),
+        );
+        let of_pod = Amounts::of(pod.spec().resources.as_ref());
+        Amounts {
+            cpu_limit_milli: if own.cpu_limit_milli > 0 {
+                own.cpu_limit_milli
+            } else {
+                of_pod.cpu_limit_milli
+            },
+            memory_limit: if own.memory_limit > 0 {
+                own.memory_limit
+            } else {
+                of_pod.memory_limit
+            },
+            ..own
+        }
+    };
+    let old = with_inherited_limits(current);
+    let new = with_inherited_limits(wanted);
     let cpu = (old.cpu_request_milli, old.cpu_limit_milli) != (new.cpu_request_milli, new.cpu_limit_milli);
     let memory = (old.memory_request, old.memory_limit) != (new.memory_request, new.memory_limit);
     let mut policies = c.resize_policy.iter().flatten();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 impl Worker {
     pub(super) fn adopt(&mut self, pod: &Arc<Pod>, view: &PodView) {
-        self.resizing.adopt(pod, view, self.agent.machine.memory_bytes);
+        self.resizing.adopt(pod, view, &self.agent);
         if view.ready_sandbox().is_some() {
             let mounts = pod.containers().flat_map(|c| c.volume_mounts.iter().flatten());
             self.volumes.checked.extend(mounts.map(|mount| mount.name.clone()));

@@ -57,10 +57,15 @@ impl Worker {
             handler: &sandbox.handler,
             sandbox: &sandbox_config,
         };
-        let config = match making.config().await {
+        let mut config = match making.config().await {
             Ok(config) => config,
             Err(why) => return self.failed_config(pod, c, why),
         };
+        if self.context.round > 0 {
+            config
+                .annotations
+                .insert(crate::cri::labels::ROUND.into(), self.context.round.to_string());
+        }
         // A missing ConfigMap is no crash. If it counted as one, CrashLoopBackOff would hide the reason in the status.
         if let Some(dead) = start.after.as_ref().filter(|v| v.exited()) {
             self.crash_loops.count(c, dead.finished_at, now_nanos());
@@ -84,6 +89,10 @@ impl Worker {
             let has_ended = status.is_ok_and(|s| s.state == ContainerState::ContainerExited as i32);
             let retry = if has_ended { Duration::ZERO } else { RUNTIME_RETRY };
             return self.failed_start(c, "RunContainerError", e.message(), retry);
+        }
+        if let Some(placement) = &agent.devices.placement {
+            // The shared pool may have changed since the container was created.
+            placement.changed.notify_one();
         }
         crate::logs::links::add(&agent.options, pod, &c.name, &id, &log_path);
         agent.normal(pod, Some(&c.name), "Started", "Container started");

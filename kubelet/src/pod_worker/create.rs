@@ -6,7 +6,7 @@ use crate::env::Variables;
 use crate::images::Present;
 use crate::limits::Budget;
 use crate::pod::fields::Facts;
-use crate::pod::{PodExt, container_hash, expand, resources, security};
+use crate::pod::{PodExt, container_hash, expand, security};
 use crate::volumes::Ready;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelson_proto::cri as pb;
@@ -68,7 +68,10 @@ impl Making<'_> {
             namespaces.pid = pb::NamespaceMode::Target as i32;
             namespaces.target_id = id;
         }
-        let mut limits = resources::container_resources(pod, c, agent.machine.memory_bytes);
+        let mut limits = agent.container_resources(pod, c);
+        if let Some(placement) = &agent.devices.placement {
+            placement.confine(pod.uid(), &c.name, &mut limits);
+        }
         if agent.cgroups.has_hugetlb() {
             limits.hugepage_limits = agent.machine.huge_pages.iter().map(|pool| pool.limit(pod, c)).collect();
         }

@@ -17,7 +17,7 @@ impl Worker {
     pub(super) async fn acquire_devices(&mut self, pod: &Pod) -> Result<(), Next> {
         let devices = &self.agent.devices;
         let both = Box::pin(async {
-            devices.plugins.admit(pod).await?;
+            devices.admit(pod).await?;
             Ok(devices.claims.prepare(pod).await)
         });
         let outcome = tokio::select! {
@@ -39,9 +39,15 @@ impl Worker {
             Err(Unavailable::Held(why)) if patient => ("WaitingForDevices", why),
             Err(why @ Unavailable::Unregistered(_)) => ("WaitingForDevices", why.to_string()),
             Err(why) => {
-                let reason = "UnexpectedAdmissionError".to_owned();
-                let message = format!("Allocate failed due to {why}, which is unexpected");
-                self.refuse(pod, Refusal { reason, message });
+                let refusal = match why {
+                    Unavailable::Misaligned => Refusal::new("TopologyAffinityError", why.to_string()),
+                    Unavailable::PartialCores(_) => Refusal::new("SMTAlignmentError", why.to_string()),
+                    _ => Refusal::new(
+                        "UnexpectedAdmissionError",
+                        format!("Allocate failed due to {why}, which is unexpected"),
+                    ),
+                };
+                self.refuse(pod, refusal);
                 return Err(Next::Again);
             }
         };
@@ -54,8 +60,8 @@ impl Worker {
 
     /// The control plane gives a pod's claims away once its phase is terminal, so this must succeed before that.
     pub(super) async fn release_devices(&mut self, pod: &Pod, view: &PodView) -> Result<(), Next> {
-        self.agent.devices.plugins.release(pod.uid());
-        if pod.spec().resource_claims.is_none() {
+        self.agent.devices.release(pod.uid());
+        if !self.agent.devices.claims.pods().contains(pod.uid()) {
             return Ok(());
         }
         let agent = self.agent.clone();

@@ -22,6 +22,7 @@ mod plan;
 mod readiness;
 mod refuse;
 mod resize;
+mod restart_all;
 mod sandbox;
 pub mod stop_all;
 mod sync;
@@ -31,6 +32,7 @@ mod volumes;
 use crate::admission::Turn;
 use crate::agent::Agent;
 use crate::cri::PodView;
+use crate::devices::health::{self, DeviceStatuses};
 use crate::pod::{PodExt, all_containers, is_static};
 use crate::probes::ProbeSet;
 use crate::status::{self, Context, Messages, Resize, StatusWriter};
@@ -98,6 +100,7 @@ struct Worker {
     /// The last step made a sandbox, which may yet turn out to be of no use.
     sandbox_is_new: bool,
     devices_failing_since: Option<Instant>,
+    device_statuses: DeviceStatuses,
     torn_down: bool,
 }
 
@@ -145,6 +148,7 @@ impl Worker {
             sandbox_failures: 0,
             sandbox_is_new: false,
             devices_failing_since: None,
+            device_statuses: DeviceStatuses::new(),
             torn_down: false,
         }
     }
@@ -258,7 +262,7 @@ impl Worker {
         self.mark_stopped_as_waiting(pod, view);
         self.context.resize = Resize {
             pending: self.resizing.pending.clone(),
-            in_progress: self.resizing.in_progress.clone(),
+            in_progress: self.resizing.progress_in(view),
         };
         let mirror = self.desired.borrow().mirror.clone();
         if let Some(since) = mirror.as_ref().and_then(|m| m.status.as_ref()?.start_time.clone()) {
@@ -266,13 +270,21 @@ impl Worker {
             self.last_status.start_time = Some(since);
         }
         let status = status::compute(&self.agent, pod, view, &self.context, &self.messages, &self.last_status);
+        // A pod that has ended keeps the last health of the devices that it had, which may be why it failed.
+        self.device_statuses.extend(health::of_pod(&self.agent, pod));
+        self.agent.metrics.count_terminations(pod, &self.last_status, &status);
+        if self.agent.options.features.has(keelson_upstream::Gate::PodsAPI) {
+            self.agent
+                .pod_feed
+                .publish(self.desired.borrow().pod.clone(), &status, &self.device_statuses);
+        }
         if is_static(pod) {
             *self.progress.status.lock() = Some(Box::new(status.clone()));
             if let Some(mirror) = &mirror {
-                self.writer.set(mirror, &status);
+                self.writer.set(mirror, &status, &self.device_statuses);
             }
         } else {
-            self.writer.set(pod, &status);
+            self.writer.set(pod, &status, &self.device_statuses);
         }
         if let Some(arrived) = self.arrived.take_if(|_| status.phase.as_deref() == Some("Running")) {
             self.agent

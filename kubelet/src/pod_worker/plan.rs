@@ -72,6 +72,10 @@ pub trait Knowledge {
     fn to_restart(&self, id: &str) -> bool;
     /// The exit code of a container that the runtime no longer has, by its name. `None` if it has never run.
     fn lost_exit_code(&self, name: &str) -> Option<i32>;
+    /// Returns how often all containers have been restarted. Init containers run again in each round.
+    fn round(&self) -> u32 {
+        0
+    }
 }
 
 pub fn plan(pod: &Pod, view: &PodView, known: &dyn Knowledge) -> Plan {
@@ -169,7 +173,11 @@ impl Planner<'_> {
     /// Init containers one by one; sidecars as soon as the ones before them are done.
     fn init(&self, sandbox: &str, plan: &mut Plan) -> Init {
         let main = &self.pod.spec().containers;
-        let of_sandbox = |name: &str| self.view.latest(name).filter(|v| v.sandbox_id == sandbox);
+        let of_sandbox = |name: &str| {
+            self.view
+                .latest(name)
+                .filter(|v| v.sandbox_id == sandbox && v.round >= self.known.round())
+        };
         let all = self.pod.init_containers().iter().chain(main).enumerate();
         // What comes before a container of this sandbox has run, even if someone has removed it since.
         let reached = all

@@ -4,6 +4,7 @@
 //! force is what the runtime reports, and the pod's conditions say what is still missing.
 use super::Worker;
 use crate::admission::Refusal;
+use crate::agent::Agent;
 use crate::cri::{ContainerView, PodView};
 use crate::pod::agreed::{self, Resources};
 use crate::pod::{PodExt, resources};
@@ -25,10 +26,12 @@ pub struct Resizing {
     told: HashMap<String, pb::LinuxContainerResources>,
     /// Containers whose policy wants a restart for what was agreed to, by name.
     restart: BTreeSet<String>,
+    /// The ids of the containers that were stopped for such a restart.
+    stopped: BTreeSet<String>,
     /// Why the node does not agree to what the specification wants.
     pub pending: Option<Refusal>,
     /// Something agreed to is not in force; why not, where something went wrong.
-    pub in_progress: Option<String>,
+    in_progress: Option<String>,
     retry_at: Option<Instant>,
     /// The pod may have been resized while no kubelet ran.
     is_cgroup_in_doubt: bool,
@@ -41,18 +44,28 @@ impl Resizing {
             self.told.insert(id.to_owned(), r);
         }
     }
+    /// Returns the message of the condition `PodResizeInProgress` for a status that shows `view`. Until a stopped
+    /// container has its successor, that is the view from before the resize.
+    pub fn progress_in(&self, view: &PodView) -> Option<String> {
+        let shows_old_container = view
+            .containers
+            .iter()
+            .any(|container| container.running() && self.stopped.contains(&container.id));
+        self.in_progress.clone().or(shows_old_container.then(String::new))
+    }
+
     pub fn retry_at(&self) -> Option<Instant> {
         self.retry_at
     }
 
     /// Takes over containers that an agent before this one made. A runtime that does not report limits was told what the
     /// pod's status says of the container; one that the status does not know is told again.
-    pub fn adopt(&mut self, pod: &Arc<Pod>, view: &PodView, memory: i64) {
+    pub fn adopt(&mut self, pod: &Arc<Pod>, view: &PodView, agent: &Agent) {
         self.is_cgroup_in_doubt = view.ready_sandbox().is_some() && pod.metadata.generation > Some(1);
         let then = agreed::applied(pod, &agreed::told(pod));
         for (c, v) in resizable(&then, view).filter(|(_, v)| v.resources.is_none()) {
             if agreed::knows(pod, &v.id) {
-                let resources = resources::container_resources(&then, c, memory);
+                let resources = agent.container_resources(&then, c);
                 self.told.insert(v.id.clone(), resources);
             }
         }
@@ -66,8 +79,14 @@ impl Resizing {
     }
 
     /// What a container should get and does not have yet.
-    fn change(&self, pod: &Pod, c: &Container, v: &ContainerView, memory: i64) -> Option<pb::LinuxContainerResources> {
-        let wanted = resources::container_resources(pod, c, memory);
+    fn change(
+        &self,
+        pod: &Pod,
+        c: &Container,
+        v: &ContainerView,
+        agent: &Agent,
+    ) -> Option<pb::LinuxContainerResources> {
+        let wanted = agent.container_resources(pod, c);
         // A runtime may round what it was told: that is no reason to tell it again.
         let told = self.told.get(&v.id).is_some_and(|t| resources::same_limits(t, &wanted));
         let reported = || v.resources.as_ref().is_some_and(|r| resources::same_limits(r, &wanted));
@@ -75,9 +94,9 @@ impl Resizing {
     }
 }
 
-/// Containers that run, with their specification; those that can be resized.
+/// Containers that run, with their specification.
 fn resizable<'a>(pod: &'a Pod, view: &'a PodView) -> impl Iterator<Item = (&'a Container, &'a ContainerView)> {
-    let all = pod.lasting_containers();
+    let all = pod.containers();
     all.filter_map(|c| Some((c, view.latest(&c.name).filter(|v| v.running())?)))
 }
 
@@ -118,30 +137,33 @@ impl Worker {
             let (old, new) = (agreed.get(name), wanted.get(name));
             !agreed::same(old.and_then(Option::as_ref), new.and_then(Option::as_ref))
         };
-        let changed: Vec<String> = wanted.keys().filter(|n| other(n)).cloned().collect();
-        if changed.is_empty() {
+        if !wanted.keys().any(other) {
             if self.resizing.pending.take().is_some() {
                 self.agent.admission.adopt(pod);
             }
             return pod.clone();
         }
         let current = agreed::applied(pod, agreed);
-        let decision = if self.agent.memory.resizes_swap(&current, pod) {
+        let obstacle = match self.agent.memory.resizes_swap(&current, pod) {
+            true => Some("In-place resize of containers with swap is not supported."),
+            false => self
+                .agent
+                .devices
+                .placement
+                .as_ref()
+                .and_then(|placement| placement.resize_obstacle(&current, pod)),
+        };
+        let decision = if let Some(obstacle) = obstacle {
             self.agent.admission.adopt(&current);
-            Err(Refusal::new(
-                "Infeasible",
-                "In-place resize of containers with swap is not supported.",
-            ))
+            Err(Refusal::new("Infeasible", obstacle))
         } else {
             self.agent.admission.resize(&current, pod)
         };
         match decision {
             Ok(()) => {
-                let containers = pod.containers();
-                let restarts = containers.filter(|c| {
-                    let old = agreed.get(&c.name).and_then(Option::as_ref);
-                    changed.contains(&c.name) && resources::resize_restarts(c, old)
-                });
+                let restarts = pod
+                    .containers()
+                    .filter(|container| resources::resize_restarts(container, &current, pod));
                 self.resizing.restart.extend(restarts.map(|c| c.name.clone()));
                 *agreed = wanted;
                 self.resizing.pending = None;
@@ -174,14 +196,17 @@ impl Worker {
         if let Some((c, v)) = resizable(pod, view).find(|(c, _)| restart.contains(&c.name)) {
             self.resizing.restart = restart.iter().filter(|n| **n != c.name).cloned().collect();
             self.agent.cgroups.resize_pod(pod, true);
+            self.resizing
+                .stopped
+                .retain(|id| view.containers.iter().any(|container| container.id == *id));
+            self.resizing.stopped.insert(v.id.clone());
             self.to_restart.insert(v.id.clone());
             let message = format!("Container {} resize requires restart", c.name);
             self.kill_one(pod, &c.name, &v.id, &message, pod.grace_seconds()).await;
             return true;
         }
-        let memory = self.agent.machine.memory_bytes;
         let changes: Vec<_> = resizable(pod, view)
-            .filter_map(|(c, v)| Some((c, v, self.resizing.change(pod, c, v, memory)?)))
+            .filter_map(|(c, v)| Some((c, v, self.resizing.change(pod, c, v, &self.agent)?)))
             .collect();
         let is_settled = changes.is_empty() && self.resizing.in_progress.is_none();
         let is_waiting = self.resizing.retry_at.is_some_and(|at| at > Instant::now());
@@ -195,6 +220,12 @@ impl Worker {
             Ok(()) if is_last_step => {
                 self.agent.cgroups.resize_pod(pod, false);
                 if self.resizing.in_progress.take().is_some() {
+                    // Few runtimes have this call, and the pod's cgroup has its limits without it.
+                    if let Some(sandbox) = view.ready_sandbox()
+                        && let Err(error) = self.agent.cri.update_sandbox_resources(&sandbox.id, pod).await
+                    {
+                        tracing::debug!(%error, "report the resources of a sandbox to the runtime");
+                    }
                     self.agent
                         .normal(pod, None, "ResizeCompleted", describe("completed", pod, ""));
                 }

@@ -190,7 +190,9 @@ impl Worker {
                 "can't set `spec.hostUsers: false`, {who} does not support user namespaces"
             ));
         }
-        let made = agent.user_namespaces.ensure(&agent.options.root_dir, pod.uid());
+        let made = agent
+            .user_namespaces
+            .ensure(&agent.options.root_dir, pod.uid(), agent.options.ids_per_pod);
         made.map_err(|e| e.to_string())
     }
 

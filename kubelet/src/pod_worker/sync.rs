@@ -26,6 +26,9 @@ impl Knowledge for Worker {
     fn to_restart(&self, id: &str) -> bool {
         self.to_restart.contains(id)
     }
+    fn round(&self) -> u32 {
+        self.context.round
+    }
     fn lost_exit_code(&self, name: &str) -> Option<i32> {
         let lists = [
             &self.last_status.container_statuses,
@@ -59,10 +62,22 @@ impl Worker {
         if !self.adopted {
             self.adopt(pod, &view);
             self.adopted = true;
+            if view.ready_sandbox().is_some() {
+                self.agent.devices.adopt(pod).await;
+            }
         }
         self.announce_addresses(pod, view.ready_sandbox().map_or(&[], |s| &s.ips));
         self.resizing.complete(&mut view);
         self.agent.objects.set(pod.uid(), &volumes::payload::references(pod));
+        self.follow_restart_rules(pod, &view);
+        if self.context.is_restarting_all {
+            self.report(pod, &view);
+            if let Err(error) = self.stop_earlier_rounds(pod, &view).await {
+                tracing::warn!(pod = pod.full_name(), %error, "stop the containers in order to restart all of them");
+                return Next::Wait(Some(Instant::now() + RETRY));
+            }
+            return Next::Again;
+        }
         let plan = plan::plan(pod, &view, &*self);
         self.drop_stale_waits(pod, &view);
         let (due, held) = self.hold_back(pod, plan.starts.clone());

@@ -7,6 +7,7 @@
 //! end with either side, when nothing moves for [`streams::IDLE_TIMEOUT`], or at the agent's stop.
 mod answer;
 mod auth;
+mod checkpoint;
 mod container_logs;
 mod metrics;
 mod pod_logs;
@@ -17,6 +18,7 @@ mod spdy;
 mod stats;
 mod streams;
 mod summary;
+mod system_logs;
 mod target;
 mod tls;
 

@@ -12,14 +12,18 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_client::Body;
 use keelson_net::Connection;
+use keelson_status_pages::accept_header;
 use keelson_stdx::log_level;
+use keelson_upstream::Gate;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A command of `/run`.
 const RUN_TIMEOUT: Duration = Duration::from_secs(120);
 /// What `enableDebuggingHandlers: false` switches off.
-const DEBUGGING: [&str; 8] = [
+const DEBUGGING: [&str; 10] = [
+    "logs",
+    "checkpoint",
     "podLogs",
     "run",
     "exec",
@@ -82,12 +86,23 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
             state.agent.metrics.health.record("healthz", "ping", true);
             Ok(answer::text("ok"))
         }
+        (&Method::GET, _)
+            if let Some(page) = state
+                .agent
+                .metrics
+                .status_pages
+                .respond(request.uri().path(), request.headers()) =>
+        {
+            let mut response = answer::typed(page.content_type, page.body);
+            *response.status_mut() = page.status;
+            Ok(response)
+        }
         (&Method::GET, ["pods"]) => pods(state.pods.list()),
         (&Method::GET, ["runningpods"]) => pods(target::running(&state.agent.cri).await?),
         (&Method::GET, ["configz"]) => answer::json(&stats::config(&state.agent.options)),
         (&Method::GET, ["metrics"]) => match query.get("component") {
-            Some(name) => metrics::component(state, name),
-            None => Ok(metrics::own(state).await),
+            Some(name) => metrics::component(state, name, accept_header(request.headers())),
+            None => Ok(metrics::own(state, accept_header(request.headers())).await),
         },
         (&Method::GET, ["metrics", "slis"]) => Ok(answer::typed(
             keelson_metrics::CONTENT_TYPE,
@@ -132,6 +147,15 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
         (&Method::GET | &Method::POST, ["portForward", namespace, pod, rest @ ..]) if rest.len() < 2 => {
             let pod = target::pod(&state.pods, namespace, pod, rest.first().copied())?;
             streams::port_forward(state, &pod, &query, request).await
+        }
+        (&Method::POST, ["checkpoint", namespace, pod, container])
+            if state.agent.options.features.has(Gate::ContainerCheckpoint) =>
+        {
+            let pod = target::pod(&state.pods, namespace, pod, None)?;
+            super::checkpoint::serve(&state.agent, &pod, container, &query).await
+        }
+        (&Method::GET, ["logs", path @ ..]) if serving.system_log_handler => {
+            super::system_logs::serve(&state.agent.options, path, &query).await
         }
         (_, ["logs", ..]) => Err(disabled("logs endpoint is disabled.")),
         (_, ["debug", ..]) => Err(disabled("profiling endpoint is disabled.")),

@@ -20,6 +20,11 @@ pub struct Serving {
     pub debugging_handlers: bool,
     /// Whether the level of the log can be changed.
     pub debug_flags_handler: bool,
+    /// Whether `/logs/` serves the machine's log files.
+    pub system_log_handler: bool,
+    /// Whether `/logs/?query=` serves the journal too.
+    pub system_log_query: bool,
+    pub system_log_directory: std::path::PathBuf,
     /// The versions and cipher suites of the port.
     pub tls: keelson_net::tls::Policy,
     /// The certificate may be missing at the start. Handshakes fail until it appears.
@@ -39,6 +44,9 @@ impl Default for Serving {
             denied_ttl: Duration::from_secs(30),
             debugging_handlers: true,
             debug_flags_handler: true,
+            system_log_handler: true,
+            system_log_query: false,
+            system_log_directory: "/var/log".into(),
             tls: Default::default(),
             certificate_pending: false,
             configz: None,

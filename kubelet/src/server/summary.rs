@@ -1,5 +1,6 @@
 //! `/stats/summary` (k8s.io/kubelet/pkg/apis/stats/v1alpha1).
 use crate::agent::Agent;
+use crate::cgroups::pressure::{self, Pressure};
 use crate::cgroups::usage::field;
 use crate::node::machine::Disk;
 use crate::pod::PodExt;
@@ -9,6 +10,7 @@ use crate::stats::{self, ContainerStats, Detail, PodStats, Usage};
 use crate::volumes::{self, Figures};
 use jiff::Timestamp;
 use keelson_machinery::time;
+use keelson_upstream::Gate;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -60,6 +62,7 @@ impl Summary<'_> {
             .unwrap_or_default();
         let usage = host::usage();
         let mut node = self.usage("/", booted, &usage);
+        self.add_pressure(&mut node, Pressure::of_machine);
         node["nodeName"] = self.agent.options.node_name.as_str().into();
         node["swap"]["swapAvailableBytes"] = self
             .agent
@@ -93,6 +96,7 @@ impl Summary<'_> {
     fn pod(&self, stats: &PodStats, external: &[Figures]) -> Option<Value> {
         let (pod, (_, started_at)) = (&stats.pod, stats.sandbox.as_ref()?);
         let mut out = self.usage(pod.uid(), *started_at, &stats.usage?);
+        self.add_pressure(&mut out, |resource| self.agent.cgroups.of_pod(pod).pressure(resource));
         out["podRef"] = json!({"name": pod.name(), "namespace": pod.namespace(), "uid": pod.uid()});
         out["containers"] = stats.containers.iter().map(|c| self.container(stats, c)).collect();
         if self.complete {
@@ -113,12 +117,28 @@ impl Summary<'_> {
     fn container(&self, pod: &PodStats, container: &ContainerStats) -> Value {
         let key = format!("{}/{}", pod.pod.uid(), container.name);
         let mut out = self.usage(&key, container.started_at, &container.usage);
+        let group = self.agent.cgroups.of_pod(&pod.pod).child(&container.id);
+        self.add_pressure(&mut out, |resource| group.pressure(resource));
         out["name"] = container.name.as_str().into();
         if self.complete {
             out["rootfs"] = filesystem(self.image_fs, container.writable_layer);
             out["logs"] = filesystem(self.node_fs, pod.files.logs_of(&container.name));
         }
         out
+    }
+
+    fn add_pressure(&self, statistics: &mut Value, read: impl Fn(&str) -> Option<Pressure>) {
+        for resource in pressure::RESOURCES
+            .into_iter()
+            .filter(|resource| self.complete || *resource != "io")
+        {
+            if self.agent.options.features.has(Gate::KubeletPSI)
+                && let Some(pressure) = read(resource)
+            {
+                statistics[resource]["time"] = statistics["cpu"]["time"].clone();
+                statistics[resource]["psi"] = json!(pressure);
+            }
+        }
     }
 
     fn usage(&self, key: &str, started_at: Timestamp, usage: &Usage) -> Value {

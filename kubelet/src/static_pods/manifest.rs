@@ -3,6 +3,7 @@ use crate::pod::{CONFIG_HASH, CONFIG_MIRROR, CONFIG_SEEN, CONFIG_SOURCE, PodExt}
 use k8s_openapi::api::core::v1::{Pod, Toleration};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_machinery::{defaults, names, resources, strict};
+use keelson_upstream::{Features, KubernetesVersion};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::HashSet;
@@ -43,6 +44,8 @@ pub fn parse(text: &str, node_name: &str) -> Result<Pod, String> {
         tracing::warn!(field, "a static pod has a field that is ignored");
     }
     defaults::apply(resource, &mut tree);
+    // The class of a pod that runs must not change with the version, so these are the defaults of the oldest.
+    defaults::apply_pod_resources(&mut tree, &Features::new(KubernetesVersion::OLDEST));
     if let Some(what) = reference(&tree["spec"]) {
         return Err(format!("static pods may not reference {what}"));
     }

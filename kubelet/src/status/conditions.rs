@@ -4,6 +4,7 @@ use crate::cri::PodView;
 use crate::pod::{PodExt, is_sidecar};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus};
+use keelson_upstream::KubernetesVersion;
 
 /// The conditions that are ours; others' are read for readiness gates and never written.
 pub const OURS: &[&str] = &[
@@ -14,11 +15,13 @@ pub const OURS: &[&str] = &[
     "PodScheduled",
     PENDING,
     IN_PROGRESS,
+    ALL_RESTARTING,
 ];
 /// Those of ours that are there only while they are true.
 pub const PASSING: &[&str] = &[PENDING, IN_PROGRESS];
 /// The reason of a DisruptionTarget that we wrote.
 pub const BY_KUBELET: &str = "TerminationByKubelet";
+const ALL_RESTARTING: &str = "AllContainersRestarting";
 const PENDING: &str = "PodResizePending";
 const IN_PROGRESS: &str = "PodResizeInProgress";
 
@@ -26,6 +29,20 @@ struct Verdict {
     yes: bool,
     reason: &'static str,
     message: String,
+}
+
+fn no_sandbox(view: &PodView, phase: &str, version: KubernetesVersion) -> Verdict {
+    if version < KubernetesVersion::V1_37 {
+        return no("", String::new());
+    }
+    let message = if view.sandboxes.is_empty() {
+        "no pod sandbox exists"
+    } else if view.ready_sandbox().is_none() || matches!(phase, "Succeeded" | "Failed") {
+        "pod sandbox is not ready"
+    } else {
+        "pod sandbox has no IP address"
+    };
+    no("PodSandboxNotReady", message.to_owned())
 }
 
 fn yes(reason: &'static str) -> Verdict {
@@ -59,6 +76,7 @@ pub fn all(
     main: &[ContainerStatus],
     phase: &str,
     last: &PodStatus,
+    version: KubernetesVersion,
 ) -> Vec<PodCondition> {
     let sandbox = !matches!(phase, "Succeeded" | "Failed")
         && view
@@ -69,7 +87,11 @@ pub fn all(
     let verdicts = [
         (
             "PodReadyToStartContainers",
-            if sandbox { yes("") } else { no("", String::new()) },
+            if sandbox {
+                yes("")
+            } else {
+                no_sandbox(view, phase, version)
+            },
         ),
         ("Initialized", initialized(pod, init, main, phase)),
         ("Ready", ready),
@@ -93,6 +115,20 @@ pub fn disruption(pod: &Pod, message: &str, last: &PodStatus) -> PodCondition {
         },
         last,
     )
+}
+
+/// Returns the condition of a pod that has a rule to restart all of its containers.
+pub fn all_restarting(pod: &Pod, phase: &str, is_restarting: bool, last: &PodStatus) -> PodCondition {
+    let verdict = match phase {
+        "Succeeded" => no("PodCompleted", String::new()),
+        "Failed" => no("PodFailed", String::new()),
+        _ if is_restarting => Verdict {
+            message: "container exited with restart policy rule".into(),
+            ..yes("RestartAllContainersStarted")
+        },
+        _ => no("", String::new()),
+    };
+    condition(pod, ALL_RESTARTING, verdict, last)
 }
 
 pub fn of_resize(pod: &Pod, resize: &Resize, last: &PodStatus) -> Vec<PodCondition> {
@@ -263,7 +299,15 @@ mod tests {
             json!({"waiting":{}})
         };
         let main = [status("a", ready, state)];
-        let all = all(pod, &PodView::default(), &init, &main, phase, &PodStatus::default());
+        let all = all(
+            pod,
+            &PodView::default(),
+            &init,
+            &main,
+            phase,
+            &PodStatus::default(),
+            KubernetesVersion::V1_35,
+        );
         let text: Vec<String> = all
             .iter()
             .map(|c| format!("{} {} {}", c.type_, c.status, c.reason.as_deref().unwrap_or("-")))

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, HostIP, Pod, PodIP, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use keelson_pods::Qos;
+use keelson_upstream::Gate;
 use std::collections::HashMap;
 
 /// What the worker knows beside the runtime.
@@ -31,6 +32,10 @@ pub struct Context {
     pub terminal: bool,
     pub started_at: Option<Timestamp>,
     pub resize: Resize,
+    /// How often all containers have been restarted.
+    pub round: u32,
+    /// Whether a container of an earlier round still runs.
+    pub is_restarting_all: bool,
 }
 
 /// How far a change of the pod's resources has come.
@@ -104,6 +109,7 @@ pub fn compute(
         _ if context.terminal => "Failed",
         // A terminal phase frees the pod's resources, so it waits until nothing runs or will be restarted.
         (_, _, "Succeeded" | "Failed") => "Running",
+        (_, "Running", _) if context.round > 0 => "Running",
         (_, _, computed) => computed,
     };
     // A pod that was refused, or was over before it came here, says nothing of its containers. A deleted one does.
@@ -125,10 +131,13 @@ pub fn compute(
     let mut conditions = if is_refused {
         Vec::new()
     } else {
-        conditions::all(pod, view, &init, &main, phase, last)
+        conditions::all(pod, view, &init, &main, phase, last, agent.options.features.version())
     };
     if !context.terminal {
         conditions.extend(conditions::of_resize(pod, &context.resize, last));
+    }
+    if !is_refused && !keelson_pods::declared_features::needed_to_run(spec).is_empty() {
+        conditions.push(conditions::all_restarting(pod, phase, context.is_restarting_all, last));
     }
     conditions.extend(
         context
@@ -136,7 +145,16 @@ pub fn compute(
             .as_deref()
             .map(|message| conditions::disruption(pod, message, last)),
     );
+    let reports_resources = agent
+        .options
+        .features
+        .has(Gate::InPlacePodLevelResourcesVerticalScaling)
+        && !is_refused;
+    let allocated = reports_resources.then(|| crate::pod::agreed::of_whole_pod(pod));
+    let is_resizing = reports_resources && context.resize.in_progress.is_some();
     PodStatus {
+        allocated_resources: allocated.as_ref().and_then(|resources| resources.requests.clone()),
+        resources: last.resources.clone().filter(|_| is_resizing).or(allocated),
         phase: Some(phase.to_owned()),
         conditions: Some(conditions),
         reason,

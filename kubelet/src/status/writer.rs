@@ -1,6 +1,7 @@
 //! Writes one pod's status, the newest only, and only when it differs from what the API has.
 use super::conditions;
 use crate::agent::Agent;
+use crate::devices::health::{self, DeviceStatuses};
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use keelson_client::{Api, Patch, PatchParams};
@@ -37,13 +38,14 @@ impl StatusWriter {
     }
 
     /// Asks for `status`, unless the API has it or it is on its way.
-    pub fn set(&self, pod: &Pod, status: &PodStatus) {
-        let Some(patch) = patch(pod, status) else { return };
+    pub fn set(&self, pod: &Pod, status: &PodStatus, devices: &DeviceStatuses) {
+        let Some(mut patch) = patch(pod, status) else { return };
+        health::add_to_status(devices, &mut patch["status"]);
         let current = self.wanted.borrow().clone();
         if current.patch == patch && !self.overwritten(pod, &current) {
             return;
         }
-        if current.number == 0 && same(pod, status) {
+        if current.number == 0 && devices.is_empty() && same(pod, status) {
             return;
         }
         self.wanted.send_modify(|w| {
@@ -191,6 +193,8 @@ fn patch(pod: &Pod, status: &PodStatus) -> Option<Value> {
             "containerStatuses": take("containerStatuses"),
             "initContainerStatuses": take("initContainerStatuses"),
             "ephemeralContainerStatuses": take("ephemeralContainerStatuses"),
+            "resources": take("resources"),
+            "allocatedResources": take("allocatedResources"),
             "qosClass": take("qosClass"),
             "observedGeneration": take("observedGeneration"),
         }

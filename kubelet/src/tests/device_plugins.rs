@@ -182,3 +182,18 @@ async fn a_client_may_send_the_socket_path_as_authority() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_pod_shows_the_health_of_its_devices() {
+    let node = Node::start_newest().await;
+    let vendor = plugin(&node, "a").await;
+    node.run("p", json!({"containers": [wanting("main", "1")]}));
+    for (devices, health) in [("a", "Healthy"), ("A", "Unhealthy")] {
+        vendor.devices.send_replace(devices);
+        let expected = json!([{"name": GPU, "resources": [{"resourceID": "a", "health": health}]}]);
+        until(&node, &path("p"), |pod| {
+            super::container(pod, "main")["allocatedResourcesStatus"] == expected
+        })
+        .await;
+    }
+}

@@ -45,6 +45,16 @@ pub fn is_format(name: &str, text: &str) -> bool {
     Format::of(name).is_some_and(|format| format.accepts(text))
 }
 
+/// Returns whether a format means something for a schema of this `type`, from Kubernetes 1.36 on.
+pub fn is_format_of_type(name: &str, type_name: &str) -> bool {
+    match type_name {
+        "integer" => matches!(name, "int32" | "int64"),
+        "number" => matches!(name, "float" | "double"),
+        "array" | "boolean" | "object" => false,
+        _ => is_known_format(name),
+    }
+}
+
 /// Whether a definition's `format` is one that is checked; dashes in its name do not matter.
 pub fn is_known_format(name: &str) -> bool {
     Format::of(name).is_some()

@@ -19,6 +19,8 @@ use std::collections::HashSet;
 pub enum Formats {
     /// For objects: those that are checked; a schema with another one reads as if it had none.
     Known,
+    /// For objects from Kubernetes 1.36 on: as `Known`, and a number has to fit its format.
+    KnownAndNumeric,
     /// For defaults in a definition: every name changes how a wrong type is worded, and int-or-string is not checked.
     All,
 }
@@ -31,9 +33,9 @@ pub fn validate(schema: &Schema, value: &Value, at: &str, formats: Formats) -> V
 
 /// As [`validate`] for a change: what was wrong before and did not change is not held against it. `old` is the value
 /// before, of the same version.
-pub fn validate_update(schema: &Schema, value: &Value, old: &Value, at: &str) -> Vec<FieldError> {
+pub fn validate_update(schema: &Schema, value: &Value, old: &Value, at: &str, formats: Formats) -> Vec<FieldError> {
     let old = Old::new(schema, old);
-    Validator::new(Formats::Known).run(schema, value, Some(old), at)
+    Validator::new(formats).run(schema, value, Some(old), at)
 }
 
 /// Whether a value passed, and how many checks did: of several alternatives the best one is explained.

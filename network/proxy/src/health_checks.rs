@@ -92,7 +92,7 @@ async fn serve(answer: Arc<Answer>, recorder: EventRecorder, listen: Listen) -> 
 }
 
 impl Pages for Answer {
-    fn get(&self, _path: &str) -> Response {
+    fn get(&self, _path: &str, _headers: &hyper::HeaderMap) -> Response {
         let endpoints = self.endpoints.load(Ordering::Relaxed);
         let is_healthy = self.status.state.lock().is_healthy();
         let (namespace, name) = split_key(&self.service);

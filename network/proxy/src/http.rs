@@ -28,7 +28,7 @@ pub type Response = hyper::Response<Full<Bytes>>;
 
 /// What one port serves.
 pub trait Pages: Send + Sync {
-    fn get(&self, path: &str) -> Response;
+    fn get(&self, path: &str, headers: &hyper::HeaderMap) -> Response;
 
     /// Whether connections to this address of the node are answered.
     fn answers_on(&self, _ip: IpAddr) -> bool {
@@ -98,7 +98,7 @@ async fn exchange(stream: TcpStream, pages: Arc<dyn Pages>) -> hyper::Result<()>
         return Ok(());
     }
     let service = service_fn(move |request: Request<Incoming>| {
-        std::future::ready(Ok::<_, Infallible>(pages.get(request.uri().path())))
+        std::future::ready(Ok::<_, Infallible>(pages.get(request.uri().path(), request.headers())))
     });
     hyper::server::conn::http1::Builder::new()
         .keep_alive(false)

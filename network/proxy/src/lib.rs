@@ -37,6 +37,7 @@ pub use options::{InterfacePattern, Listen, NodePortAddresses, Options, PodTraff
 
 use keelson_client::{Client, EventRecorder};
 use keelson_nftables::Table;
+use keelson_status_pages::StatusPages;
 use status::{Reports, Status};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -72,6 +73,7 @@ pub fn run(
         let reports = Arc::new(Reports {
             registry: options.metrics.clone(),
             configz: options.configz.clone(),
+            status_pages: StatusPages::new("kube-proxy", options.features, &["/configz", "/healthz", "/metrics"]),
         });
         let flows = flows::Flows::default();
         let rules = async {
@@ -86,7 +88,8 @@ pub fn run(
             outcome = rules => outcome,
             never = flows.run(&status.metrics.deleted_flows) => match never {},
             error = status::serve(options.healthz_address, &options, status.clone()) => Err(error),
-            error = status::serve(options.metrics_address, &options, reports) => Err(error),
+            error = status::serve(options.metrics_address, &options, reports.clone()) => Err(error),
+            error = status::serve(options.second_metrics_address, &options, reports) => Err(error),
             () = stop.cancelled() => Ok(()),
         }
     })

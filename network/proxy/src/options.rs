@@ -3,6 +3,7 @@
 use ipnet::IpNet;
 use keelson_metrics::Registry;
 use keelson_nftables::Family;
+use keelson_upstream::Features;
 use std::net::{IpAddr, SocketAddr};
 
 /// Opens a port. `[::]` should accept IPv4 too.
@@ -49,8 +50,12 @@ pub struct Options {
     /// Opens those two and the health check ports. A caller can keep them open across an upgrade this way.
     pub listen: Listen,
     pub metrics: Registry,
+    /// A second address for the pages of `metrics_address`.
+    pub second_metrics_address: Option<SocketAddr>,
     /// The body of `/configz`.
     pub configz: String,
+    /// The version of Kubernetes and the feature gates, which decide about the pages of the metrics port.
+    pub features: Features,
 }
 
 impl Options {
@@ -78,7 +83,9 @@ impl Options {
             bind_hard_fail: false,
             listen: std::net::TcpListener::bind,
             metrics: Registry::default(),
+            second_metrics_address: None,
             configz: String::new(),
+            features: Features::default(),
         }
     }
 }

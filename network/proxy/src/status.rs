@@ -7,6 +7,7 @@ use hyper::StatusCode;
 use ipnet::IpNet;
 use k8s_openapi::jiff::Timestamp;
 use keelson_metrics::{Owner, Registry};
+use keelson_status_pages::{StatusPages, accept_header};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::net::SocketAddr;
@@ -46,7 +47,7 @@ fn not_found() -> Response {
 }
 
 impl Pages for Status {
-    fn get(&self, path: &str) -> Response {
+    fn get(&self, path: &str, _headers: &hyper::HeaderMap) -> Response {
         let state = self.state.lock();
         let written = state.last_written.unwrap_or_default();
         let mut body = json!({"lastUpdated": written.to_string(), "currentTime": Timestamp::now().to_string()});
@@ -69,12 +70,19 @@ impl Pages for Status {
 pub struct Reports {
     pub registry: Registry,
     pub configz: String,
+    pub status_pages: StatusPages,
 }
 
 impl Pages for Reports {
-    fn get(&self, path: &str) -> Response {
+    fn get(&self, path: &str, headers: &hyper::HeaderMap) -> Response {
+        if let Some(page) = self.status_pages.respond(path, headers) {
+            return response(page.status, page.content_type, page.body);
+        }
         match path {
-            "/metrics" => response(StatusCode::OK, keelson_metrics::CONTENT_TYPE, self.registry.render()),
+            "/metrics" => {
+                let page = self.registry.scrape(accept_header(headers));
+                response(StatusCode::OK, page.content_type(), page.into_bytes())
+            }
             "/proxyMode" => response(StatusCode::OK, TEXT, "nftables"),
             "/healthz" => response(StatusCode::OK, TEXT, "ok"),
             "/configz" => response(StatusCode::OK, JSON, self.configz.clone()),

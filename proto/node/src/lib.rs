@@ -34,3 +34,15 @@ pub mod dra {
 pub mod pod_resources {
     tonic::include_proto!("v1");
 }
+
+/// The health of a DRA driver's devices.
+#[allow(clippy::all, missing_docs)]
+pub mod dra_health {
+    tonic::include_proto!("dra_health");
+}
+
+/// The pods of a node, for programs on that node.
+#[allow(clippy::all, missing_docs)]
+pub mod pods {
+    tonic::include_proto!("v1alpha1");
+}

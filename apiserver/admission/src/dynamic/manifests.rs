@@ -10,7 +10,7 @@ use keelson_kinds::{Context, Kind, STATIC_SUFFIX};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{self, items, text};
-use keelson_upstream::Features;
+use keelson_upstream::{Features, Gate};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,6 +22,18 @@ pub type Files = BTreeMap<PathBuf, Vec<u8>>;
 pub struct Manifest {
     pub kind: &'static Kind,
     pub object: Value,
+}
+
+/// Fails unless a server with these features can load manifests.
+pub fn require_feature(features: Features) -> Result<(), String> {
+    if features.has(Gate::ManifestBasedAdmissionControlConfig) {
+        return Ok(());
+    }
+    Err(
+        "staticManifestsDir requires the feature gate ManifestBasedAdmissionControlConfig, \
+        which is on from Kubernetes 1.37"
+            .into(),
+    )
 }
 
 /// Reads the YAML and JSON files of a directory.
@@ -48,7 +60,7 @@ pub fn parse(plugin: &str, files: &Files, features: Features) -> Result<Vec<Mani
     let mut manifests = BTreeMap::new();
     for (path, contents) in files {
         let in_file = |error: String| format!("{}: {error}", path.display());
-        let documents = keelson_yaml::parse_all(contents).map_err(|error| in_file(error.to_string()))?;
+        let documents = keelson_yaml::parse_all_strictly(contents).map_err(|error| in_file(error.to_string()))?;
         for object in documents.into_iter().flat_map(objects_of) {
             let manifest = check(plugin, object, features).map_err(in_file)?;
             let name = meta::name(&manifest.object).to_owned();

@@ -3,7 +3,7 @@
 //! `store` follows the configuration, `matching` selects what applies, and a `review` holds what they all see of one
 //! request. A phase works on one snapshot of the configuration and holds no lock. Without webhooks and policies, a phase
 //! costs one atomic load.
-mod manifests;
+pub(crate) mod manifests;
 mod matching;
 mod metrics;
 mod mutating_policy;

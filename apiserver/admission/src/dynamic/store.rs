@@ -258,13 +258,7 @@ impl Store {
     /// Loads the files of the enabled plugins, and loads them again whenever they change.
     pub fn follow_manifests(self: &Arc<Self>, options: &ChainOptions, reloader: &Reloader) -> Result<(), String> {
         for (plugin, directory) in self.settings.manifest_directories.clone() {
-            if !self.features.has(Gate::ManifestBasedAdmissionControlConfig) {
-                return Err(
-                    "staticManifestsDir requires the feature gate ManifestBasedAdmissionControlConfig, \
-                    which is on from Kubernetes 1.37"
-                        .into(),
-                );
-            }
+            manifests::require_feature(self.features)?;
             if !is_enabled(options, &plugin) {
                 continue;
             }

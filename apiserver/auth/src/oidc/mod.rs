@@ -2,6 +2,7 @@
 mod claims;
 mod config;
 mod flags;
+mod key_metrics;
 mod provider;
 mod sign_in;
 mod token_endpoint;
@@ -19,6 +20,7 @@ use keelson_api_common::UserInfo;
 use keelson_api_common::config_file::{self, ensure};
 use keelson_api_common::reload::{Apply, Reloader};
 use keelson_jwt::Jwt;
+use key_metrics::KeyMetrics;
 use provider::Provider;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,6 +37,7 @@ type ByIssuer = HashMap<String, (Arc<Provider>, Mapper)>;
 pub(super) struct Issuers {
     current: ArcSwap<ByIssuer>,
     algorithms: Vec<String>,
+    metrics: KeyMetrics,
     /// The issuers of ServiceAccount tokens.
     reserved: Vec<String>,
     /// What the file says about requests without credentials.
@@ -50,7 +53,7 @@ impl Issuers {
                 jwt: vec![flags.authenticator()?],
                 anonymous: None,
             };
-            return Self::new(file, flags.signing_algs.clone(), reserved)
+            return Self::new(file, flags.signing_algs.clone(), reserved, reloader)
                 .map(Some)
                 .map_err(|e| format!("--oidc-*: {e}"));
         };
@@ -62,7 +65,7 @@ impl Issuers {
                 "anonymous",
                 "--anonymous-auth cannot be set together with this field",
             )?;
-            Self::new(file, ALGORITHMS.map(str::to_owned).into(), reserved)
+            Self::new(file, ALGORITHMS.map(str::to_owned).into(), reserved, reloader)
         });
         let issuers = issuers.map_err(|e| format!("{}: {e}", path.display()))?;
         let followed = issuers.clone();
@@ -71,10 +74,11 @@ impl Issuers {
         Ok(Some(issuers))
     }
 
-    fn new(file: File, algorithms: Vec<String>, reserved: &[String]) -> Result<Arc<Self>, String> {
+    fn new(file: File, algorithms: Vec<String>, reserved: &[String], reloader: &Reloader) -> Result<Arc<Self>, String> {
         let issuers = Issuers {
             current: ArcSwap::default(),
             algorithms,
+            metrics: KeyMetrics::new(&reloader.metrics),
             reserved: reserved.to_vec(),
             anonymous: file.anonymous,
         };
@@ -111,7 +115,10 @@ impl Issuers {
             let provider = match self.current.load().get(&config.issuer.url) {
                 Some((known, _)) if known.issuer == config.issuer => known.clone(),
                 _ => {
-                    let new = Arc::new(Provider::new(config.issuer).map_err(|e| format!("jwt[{i}].issuer: {e}"))?);
+                    let new = Arc::new(
+                        Provider::new(config.issuer, self.metrics.clone())
+                            .map_err(|e| format!("jwt[{i}].issuer: {e}"))?,
+                    );
                     added.push(new.clone());
                     new
                 }
@@ -122,6 +129,7 @@ impl Issuers {
     }
 
     fn install(&self, compiled: ByIssuer, added: &[Arc<Provider>]) {
+        self.metrics.retain(compiled.keys());
         self.current.store(Arc::new(compiled));
         for provider in added {
             tokio::spawn(Provider::keep_fresh(Arc::downgrade(provider)));

@@ -1,6 +1,7 @@
 //! An OpenID provider: discovers its keys, follows their rotation, and verifies its tokens.
 use super::claims::string_or_list;
 use super::config::Issuer;
+use super::key_metrics::KeyMetrics;
 use super::token_endpoint::SecretMethod;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -29,6 +30,7 @@ pub(super) struct Provider {
     pub discovery: ArcSwap<Value>,
     /// The method to try first for the console's client secret, once the provider has refused the other.
     pub secret_method: parking_lot::Mutex<Option<SecretMethod>>,
+    metrics: KeyMetrics,
     keys: ArcSwap<Vec<jwk::Key>>,
     last_fetch: tokio::sync::Mutex<Option<Fetch>>,
 }
@@ -43,9 +45,10 @@ pub(super) fn issuer_of<'a>(jwt: &'a Jwt<'_>) -> &'a str {
 
 impl Provider {
     /// Checks the CA, and calls nobody yet.
-    pub fn new(issuer: Issuer) -> Result<Self, String> {
+    pub fn new(issuer: Issuer, metrics: KeyMetrics) -> Result<Self, String> {
         let provider = Provider {
             issuer,
+            metrics,
             discovery: ArcSwap::default(),
             secret_method: Default::default(),
             keys: ArcSwap::default(),
@@ -111,12 +114,15 @@ impl Provider {
                 "issuer did not match the issuer returned by provider, expected {url:?} got {found:?}"
             ));
         }
-        let set = self.document(text(&discovery["jwks_uri"])).await?;
+        let keys_url = text(&discovery["jwks_uri"]);
+        let body = self.get(keys_url, Auth::None).await?;
+        let set: Value = serde_json::from_slice(&body).map_err(|error| format!("parse {keys_url}: {error}"))?;
         self.discovery.store(Arc::new(discovery));
 
         let keys = items(set.get("keys").ok_or("the key set has no field `keys`")?);
         self.keys
             .store(Arc::new(keys.iter().filter_map(jwk::Key::from_json).collect()));
+        self.metrics.record_key_set(url, &body);
         Ok(())
     }
 
@@ -134,6 +140,7 @@ impl Provider {
         if let Ok(fetched) = tokio::time::timeout(FETCH_TIMEOUT, Box::pin(self.fetch_keys())).await {
             *outcome = fetched;
         }
+        self.metrics.record_fetch(&self.issuer.url, outcome.is_ok());
         outcome.clone()
     }
 
@@ -209,7 +216,10 @@ impl Provider {
                 discovery_url: String::new(),
                 ..self.issuer.clone()
             };
-            Provider::new(other)?.verify(&jwt, algorithms).await?;
+            // A token chose this issuer, so it gets no series.
+            Provider::new(other, KeyMetrics::new(&Default::default()))?
+                .verify(&jwt, algorithms)
+                .await?;
         }
         Ok(Some(
             jwt.claims

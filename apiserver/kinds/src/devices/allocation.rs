@@ -100,9 +100,7 @@ fn device_name(device: &Field, errors: &mut Errors) {
     label(&device.at("device"), errors);
     let share = device.at("shareID");
     if share.is_set() && !uuid::Uuid::try_parse(share.text()).is_ok_and(|uuid| uuid.to_string() == share.text()) {
-        let why = "uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase \
-            hexadecimal characters";
-        share.invalid(why, errors);
+        share.invalid("must be a lowercase UUID in 8-4-4-4-12 format", errors);
     }
 }
 

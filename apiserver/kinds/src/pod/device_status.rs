@@ -18,6 +18,12 @@ pub fn validate(status: &Field, spec: &Value, errors: &mut Errors) {
     if claim.is_set() {
         extended_claim(&claim, &containers, errors);
     }
+    for container in status.at("ephemeralContainerStatuses").items() {
+        let devices = container.at("allocatedResourcesStatus");
+        if devices.len() > 0 {
+            devices.forbidden("must not be specified in container status", errors);
+        }
+    }
     let known_names = LazyCell::new(|| resource_names(&containers, claim.value));
     for list in ["containerStatuses", "initContainerStatuses"] {
         for container in status.at(list).items() {

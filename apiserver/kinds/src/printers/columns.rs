@@ -1,7 +1,8 @@
 //! Which columns a kind has, and what fills them.
 use super::column::Column;
-use super::{Print, Row, access, cluster, name, network, other, pods, storage, workloads};
+use super::{Print, Row, access, cluster, name, network, newer, other, pods, storage, workloads};
 use jiff::Timestamp;
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 
 const fn t(name: &'static str, about: &'static str) -> Column {
@@ -33,6 +34,25 @@ macro_rules! row {
         const COLUMNS: &[Column] = &[$($column),+];
         (COLUMNS, $print as Print)
     }};
+}
+
+pub(super) fn at_version(group: &str, plural: &str, version: KubernetesVersion) -> (&'static [Column], Print) {
+    let (columns, print) = of(group, plural);
+    match (group, plural) {
+        ("", "nodes") if version >= KubernetesVersion::V1_36 => (columns, newer::node),
+        (_, "ingressclasses") if version >= KubernetesVersion::V1_36 => (columns, newer::ingress_class),
+        (_, "customresourcedefinitions") if version >= KubernetesVersion::V1_37 => row!(newer::definition;
+            NAME,
+            t("Scope", "Whether objects are in namespaces."),
+            t("Versions", "The versions that are served."),
+            CREATED,
+            t("Group", "The API group.").wide(),
+            t("Kind", "The kind of the objects.").wide(),
+            t("ShortNames", "The short names of the resource.").wide(),
+            Column::text("Established", "boolean", "Whether the resource is served.").wide(),
+        ),
+        _ => (columns, print),
+    }
 }
 
 pub(super) fn of(group: &str, plural: &str) -> (&'static [Column], Print) {

@@ -7,6 +7,7 @@ use crate::crd::Columns;
 use jiff::Timestamp;
 use keelson_machinery::resources;
 use keelson_machinery::tree::{entries, items, text};
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 
 mod access;
@@ -15,6 +16,7 @@ mod cluster;
 mod column;
 mod columns;
 mod network;
+mod newer;
 mod other;
 mod pods;
 mod storage;
@@ -58,8 +60,8 @@ impl Table {
 type Print = fn(&Value, Timestamp) -> Row;
 
 /// The table of some objects of one kind, as of now.
-pub fn table(kind: &Kind, objects: &[Value]) -> Table {
-    table_at(kind, objects, Timestamp::now())
+pub fn table(kind: &Kind, objects: &[Value], version: KubernetesVersion) -> Table {
+    table_at(kind, objects, version, Timestamp::now())
 }
 
 /// The fields that the rows of a built-in kind are made of, as a projection.
@@ -70,14 +72,14 @@ pub fn fields(kind: &Kind) -> &'static str {
     }
 }
 
-fn table_at(kind: &Kind, objects: &[Value], now: Timestamp) -> Table {
+fn table_at(kind: &Kind, objects: &[Value], version: KubernetesVersion, now: Timestamp) -> Table {
     if let Some(custom) = kind.custom() {
         return Table {
             columns: &[],
             rows: objects.iter().map(|o| Row::of(custom.columns.cells(o, now))).collect(),
         };
     }
-    let (columns, row) = columns::of(&kind.group, &kind.plural);
+    let (columns, row) = columns::at_version(&kind.group, &kind.plural, version);
     let rows: Vec<Row> = objects.iter().map(|o| row(o, now)).collect();
     debug_assert!(rows.iter().all(|r| r.cells.len() == columns.len()));
     Table { columns, rows }

@@ -8,7 +8,13 @@ const NOW: &str = "2026-01-01T01:00:00Z";
 
 fn cells(group: &str, version: &str, plural: &str, object: Value) -> Vec<Value> {
     let r = crate::find(group, version, plural).unwrap();
-    let row = |object| table_at(r, &[object], NOW.parse().unwrap()).rows.pop().unwrap().cells;
+    let row = |object| {
+        table_at(r, &[object], KubernetesVersion::V1_35, NOW.parse().unwrap())
+            .rows
+            .pop()
+            .unwrap()
+            .cells
+    };
     // Long lists make their rows of a projection.
     let (id, mut raw) = (r.type_id().unwrap(), Vec::new());
     codec::value_to_proto(id, &object, &mut raw).unwrap();
@@ -92,7 +98,11 @@ fn words_for_pods() {
 #[test]
 fn a_finished_pod_is_marked() {
     let r = crate::find("", "v1", "pods").unwrap();
-    let t = table(r, &[json!({"metadata": meta("p"), "status": {"phase": "Succeeded"}})]);
+    let t = table(
+        r,
+        &[json!({"metadata": meta("p"), "status": {"phase": "Succeeded"}})],
+        KubernetesVersion::V1_35,
+    );
     assert_eq!(t.rows[0].conditions[0]["type"], "Completed");
     let columns = t.column_definitions(r);
     assert_eq!(columns[0]["format"], "name");
@@ -202,6 +212,7 @@ fn every_kind_prints_an_empty_object() {
         let t = table(
             r,
             &[json!({}), json!({"metadata": {"name": 3}, "spec": [], "status": "x"})],
+            KubernetesVersion::NEWEST,
         );
         for row in &t.rows {
             assert_eq!(row.cells.len(), t.columns.len(), "{}/{}", r.group, r.plural);

@@ -2,6 +2,7 @@
 use super::field::{Errors, Field};
 use super::{Context, Strategy, ip, names, standard};
 use keelson_machinery::tree;
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 use tree::{items, same, text};
@@ -187,7 +188,7 @@ impl Strategy for Service {
     fn warnings(&self, c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
         let (root, mut found) = (Field::root(object), Vec::new());
         match c.subresource {
-            "" => warnings(&root, &mut found),
+            "" => warnings(&root, c.features.version(), &mut found),
             "status" => {
                 for ingress in root.at("status").at("loadBalancer").at("ingress").items() {
                     ip::warnings(&ingress.with(ingress.at("ip").value), &mut found);
@@ -211,7 +212,7 @@ impl Strategy for Service {
     }
 }
 
-fn warnings(root: &Field, found: &mut Vec<String>) {
+fn warnings(root: &Field, version: KubernetesVersion, found: &mut Vec<String>) {
     let (metadata, spec) = (root.at("metadata"), root.at("spec"));
     let mut tell = |when: bool, what: &str| {
         if when {
@@ -233,6 +234,13 @@ fn warnings(root: &Field, found: &mut Vec<String>) {
         let affinity = spec.at("sessionAffinity").text() != "None";
         tell(affinity, "spec.SessionAffinity is ignored for headless services");
     }
+    tell(
+        version >= KubernetesVersion::V1_36
+            && external_ips.len() > 0
+            && kind != "ExternalName"
+            && !is_headless(root.value),
+        "spec.externalIPs is deprecated and may no longer be implemented in some clusters",
+    );
     tell(
         kind == "ExternalName" && external_ips.len() > 0,
         "spec.externalIPs is ignored when spec.type is \"ExternalName\"",

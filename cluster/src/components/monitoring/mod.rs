@@ -7,6 +7,7 @@ use super::{Context, Master};
 use crate::state::Part;
 use futures::future::{FutureExt, try_join_all};
 use keelson_client::Client;
+use keelson_standalone::serving::MetricsSource;
 use keelson_standalone::serving::{Pages, serve_embedded};
 use keelson_stdx::failure::Result;
 use std::time::Duration;
@@ -35,12 +36,29 @@ async fn serve_all(ctx: &Context, master: &Master) -> Result<()> {
         async move { Some(keelson_metrics::lint::conventional(&kv?.metrics().await.ok()?)) }.boxed()
     };
     let mut ports = vec![
-        (CONTROLLERS_PORT, Pages::new(master.controller_metrics.clone(), None)),
-        (SCHEDULER_PORT, Pages::new(master.scheduler_metrics.clone(), None)),
+        (
+            CONTROLLERS_PORT,
+            Pages::new(
+                "kube-controller-manager",
+                master.controller_features,
+                master.controller_metrics.clone(),
+                None,
+            ),
+        ),
+        (
+            SCHEDULER_PORT,
+            Pages::new(
+                "kube-scheduler",
+                master.scheduler_features,
+                master.scheduler_metrics.clone(),
+                None,
+            ),
+        ),
         (
             DATASTORE_PORT,
             Pages {
-                metrics: Box::new(datastore),
+                metrics: MetricsSource::Text(Box::new(datastore)),
+                status_pages: None,
                 configz: None,
             },
         ),

@@ -22,7 +22,10 @@ const TUNABLE: &[&str] = &[
     "syncFrequency",
     "allowedUnsafeSysctls",
     "containerLogMax",
+    "cpuCFSQuota",
+    "cpuManager",
     "crashLoopBackOff.",
+    "enableSystemLog",
     "eviction",
     "failSwapOn",
     "featureGates",
@@ -32,21 +35,27 @@ const TUNABLE: &[&str] = &[
     "imageMinimumGCAge",
     "kubeReserved",
     "maxPods",
-    "memorySwap.",
+    "memory",
     "mergeDefaultEvictionSettings",
     "podPidsLimit",
     "podsPerCore",
+    "reserved",
     "seccompDefault",
     "shutdownGracePeriod",
     "singleProcessOOMKill",
     "systemReserved",
+    "topologyManager",
     "tracing",
+    "imagePullCredentialsVerificationPolicy",
+    "preloadedImagesVerificationAllowlist",
+    "userNamespaces.",
 ];
 
 /// The flags that the user may set, by the start of their name.
 const FLAGS: &str = "allowed-unsafe-sysctls cloud-provider cluster-dns config container-log-max eviction fail-swap-on \
     file-check-frequency image-gc kube-reserved max-pods minimum-image-ttl node-labels node-status pod-max-pids pods-per-core \
-    provider-id register-with-taints resolv-conf seccomp-default sync-frequency system-reserved feature-gates";
+    provider-id register-with-taints resolv-conf seccomp-default sync-frequency system-reserved feature-gates \
+    cpu-cfs-quota cpu-manager memory-manager reserved topology-manager";
 
 /// Returns the kubelet's options, and warnings about fields without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {

@@ -35,9 +35,15 @@ impl Tuning {
         }))
     }
 
+    /// Returns the version of Kubernetes and the feature gates.
+    pub fn features(&self) -> keelson_upstream::Features {
+        self.options.features
+    }
+
     pub fn apply(self, options: &mut Options) {
         let has = |start: &str| self.given.iter().any(|path| path.starts_with(start));
         let tuned = self.options;
+        options.features = tuned.features;
         options.masquerade_all = tuned.masquerade_all;
         options.localhost_node_ports = tuned.localhost_node_ports;
         if has("iptables.masqueradeBit") {
@@ -51,6 +57,7 @@ impl Tuning {
         }
         if has("metricsBindAddress") {
             options.metrics_address = tuned.metrics_address;
+            options.second_metrics_address = None;
         }
         options.drop_invalid &= tuned.drop_invalid;
         if has("conntrack")

@@ -13,6 +13,7 @@ pub mod k3s;
 mod layer;
 pub mod parsers;
 pub mod setting;
+pub mod shown_flags;
 mod syntax;
 pub mod table;
 

@@ -233,7 +233,7 @@ settings! {
 
         /// Kubernetes version of a new cluster: 1.35, 1.36 or 1.37. `keelson upgrade --kubernetes` changes it later
         kubernetes: KubernetesVersion = required("VERSION", KubernetesVersion::from_str),
-            scope: Cluster, mutable: true, secret: No, removal: Keeps, default: "1.35",
+            scope: Cluster, mutable: true, secret: No, removal: Keeps, default: "1.37",
             store: by_hand,
             show: |state| json!(state.cluster.kubernetes());
 

@@ -6,6 +6,7 @@ use keelson_auth::front_proxy::FrontProxy;
 use keelson_auth::modes::Mode;
 use keelson_stdx::failure::{Failure, Result};
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Args)]
 pub struct AccessArgs {
@@ -55,6 +56,12 @@ pub struct AccessArgs {
     /// Make the default token of a pod valid for a year. Using it after the first hour causes a warning
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     service_account_extend_token_expiration: bool,
+    /// Longest lifetime of a requested ServiceAccount token, from 1h on. 0 sets no limit
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = token_lifetime)]
+    service_account_max_token_expiration: Duration,
+    /// Socket of a program that signs ServiceAccount tokens, in place of the key files. `@NAME` is an abstract socket
+    #[arg(long, value_name = "SOCKET")]
+    service_account_signing_endpoint: Option<String>,
     #[command(flatten)]
     admission: super::admission::AdmissionArgs,
     /// Seconds that a pod stays on a node that is not ready, unless the pod has its own toleration
@@ -95,6 +102,14 @@ fn modes(names: &[String]) -> Result<Vec<Mode>> {
     Ok(modes)
 }
 
+fn token_lifetime(text: &str) -> std::result::Result<Duration, String> {
+    let lifetime = keelson_stdx::duration::parse(text).map_err(|error| error.to_string())?;
+    if !lifetime.is_zero() && !(3600..=1 << 32).contains(&lifetime.as_secs()) {
+        return Err("it must be between 1 hour and 2^32 seconds".into());
+    }
+    Ok(lifetime)
+}
+
 impl AccessArgs {
     pub fn access(&self) -> Result<Access> {
         let authorization = modes(&self.authorization_mode)?;
@@ -112,6 +127,11 @@ impl AccessArgs {
             former_issuers: self.service_account_issuer.iter().skip(1).cloned().collect(),
             audiences: self.api_audiences.clone(),
             extends_tokens: self.service_account_extend_token_expiration,
+            token_lifetime_max: Some(self.service_account_max_token_expiration).filter(|lifetime| !lifetime.is_zero()),
+            token_signer_socket: self
+                .service_account_signing_endpoint
+                .clone()
+                .filter(|socket| !socket.is_empty()),
             disabled_plugins: self.admission.disabled_plugins()?,
             admission: self.admission.settings()?,
             toleration_seconds: [

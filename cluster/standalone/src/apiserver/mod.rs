@@ -84,8 +84,8 @@ pub struct ApiserverArgs {
     #[command(flatten)]
     access: access::AccessArgs,
     /// Private key file that signs ServiceAccount tokens
-    #[arg(long)]
-    service_account_signing_key_file: PathBuf,
+    #[arg(long, required_unless_present = "service_account_signing_endpoint")]
+    service_account_signing_key_file: Option<PathBuf>,
     /// File with keys that verify ServiceAccount tokens. It can be repeated
     #[arg(long)]
     service_account_key_file: Vec<PathBuf>,
@@ -198,6 +198,10 @@ impl ApiserverArgs {
         let mut features = self.gates.resolve(version, OnRefusal::Fail, warnings)?;
         runtime_config::apply(&self.runtime_config, &mut features, warnings)?;
         let access = self.access.access()?;
+        access
+            .admission
+            .check_manifests(features)
+            .map_err(|error| Failure::new(format!("--admission-control-config-file: {error}")))?;
         let advertise = advertised(self.advertise_address, self.bind_address)?;
         let (ranges, has_lease) = (self.service_cluster_ip_range, self.endpoint_reconciler_type == "lease");
         if has_lease && ranges.primary.addr().is_ipv4() != advertise.is_ipv4() {
@@ -206,8 +210,13 @@ impl ApiserverArgs {
                 ranges.primary
             );
         }
-        let mut service_account_keys = vec![self.service_account_signing_key_file];
+        let mut service_account_keys = Vec::from_iter(self.service_account_signing_key_file);
         service_account_keys.extend(self.service_account_key_file);
+        if access.token_signer_socket.is_some() != service_account_keys.is_empty() {
+            return Err(Failure::new(
+                "give either --service-account-signing-endpoint or the files of ServiceAccount keys",
+            ));
+        }
         let mut kubelet = streaming::Options {
             identity: self.kubelet_client_certificate.zip(self.kubelet_client_key),
             ca: self.kubelet_certificate_authority,

@@ -159,16 +159,6 @@ const FLAGS: &[Row] = &[
         false,
         Only(&["0"], "connections are not throttled"),
     ),
-    (
-        "service-account-max-token-expiration",
-        false,
-        Only(&["0", "0s"], "the lifetime of tokens cannot be limited"),
-    ),
-    (
-        "service-account-signing-endpoint",
-        false,
-        Only(&[""], "tokens are signed only with a key from a file"),
-    ),
 ];
 
 pub struct Table;

@@ -60,10 +60,11 @@ impl ControllerManagerArgs {
     /// Returns the checked options. `warnings` gets a line for each setting without effect.
     pub fn options(&self, version: KubernetesVersion, warnings: &mut Vec<String>) -> Result<Options> {
         warnings.extend([&self.unsupported.warnings[..], &self.common.warnings].concat());
+        let features = self.gates.resolve(version, OnRefusal::Warn, warnings)?;
         let mut options = Options {
-            features: self.gates.resolve(version, OnRefusal::Warn, warnings)?,
+            features,
             leader_election: self.election.election(MANAGER)?,
-            metrics: component_registry(version),
+            metrics: component_registry(features),
             controllers: self.selection.controllers.clone(),
             workers: self.selection.workers.clone(),
             autoscaler: self.autoscaler.options()?,
@@ -89,7 +90,12 @@ pub async fn run(args: ControllerManagerArgs) -> Result<()> {
     let client_for = args.connection.clients(config, options.metrics.clone())?;
     let stop = CancellationToken::new();
     let _end = stop.clone().drop_guard();
-    let pages = Pages::new(options.metrics.clone(), Some(configz::page(&options)));
+    let pages = Pages::new(
+        MANAGER,
+        options.features,
+        options.metrics.clone(),
+        Some(configz::page(&options)),
+    );
     args.serving
         .serve(MANAGER, args.secure_port, pages, stop.clone())
         .await?;

@@ -94,7 +94,6 @@ impl KubeProxyArgs {
             .extend(ignored.map(|(path, _)| format!("the flag for {path} has no effect with --config")));
         let mut config = Configuration::load(file.as_deref(), None, &self.overrides)?;
         config.warnings.append(&mut self.unsupported.warnings);
-        // No gate changes the proxy, so they are only checked.
         GateArgs::from_configuration(&config)?.resolve(version, OnRefusal::Warn, &mut config.warnings)?;
         if file.is_none() {
             // The flag is for all modes.

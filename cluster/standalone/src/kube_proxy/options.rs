@@ -1,6 +1,7 @@
 //! Converts a configuration to the options of the proxy, and validates it on the way.
 
 use crate::configuration::{Configuration, invalid};
+use crate::features::{GateArgs, OnRefusal};
 use ipnet::IpNet;
 use keelson_proxy::{Family, InterfacePattern, NodePortAddresses, Options, PodTraffic};
 use keelson_stdx::failure::Result;
@@ -8,6 +9,8 @@ use keelson_upstream::KubernetesVersion;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 pub fn from(c: &Configuration, version: KubernetesVersion) -> Result<Options> {
+    // The warnings were reported when the configuration was loaded.
+    let features = GateArgs::from_configuration(c)?.resolve(version, OnRefusal::Warn, &mut Vec::new())?;
     let mode: String = c.get("mode")?;
     // The mode still selects upstream's defaults, and the section that is read.
     let section = match mode.as_str() {
@@ -41,7 +44,8 @@ pub fn from(c: &Configuration, version: KubernetesVersion) -> Result<Options> {
         healthz_address: listen_address(c, "healthzBindAddress", 10256)?,
         metrics_address: listen_address(c, "metricsBindAddress", 10249)?,
         bind_hard_fail: c.get("bindAddressHardFail")?,
-        metrics: keelson_apiserver::endpoints::component_registry(version),
+        metrics: keelson_apiserver::endpoints::component_registry(features),
+        features,
         configz: c.document().to_string(),
         listen: keelson_process::listeners::tcp,
         ..Options::new(node_name, super::NAME.to_owned())

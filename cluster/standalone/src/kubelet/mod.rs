@@ -1,11 +1,14 @@
 //! `keelson kubelet`: the node agent on a machine of any cluster, with upstream's flags and KubeletConfiguration.
 
+mod enforcement;
 mod healthz;
 mod node;
 pub mod options;
+mod placement;
 #[cfg(test)]
 mod tests;
 mod unsupported_flags;
+mod watchdog;
 
 pub use node::{label, taint};
 
@@ -206,6 +209,7 @@ async fn serve(args: &KubeletArgs, mut config: Configuration, stop: &Cancellatio
         .await
         .context(|| "start")?;
     healthz::serve(health).await?;
+    tokio::spawn(watchdog::run(kubelet.clone()));
     kubelet.wait_stopped().await;
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Converts a configuration to the options of the node agent, and validates it on the way.
 
 use crate::configuration::{Configuration, invalid};
-use keelson_kubelet::{Eviction, EvictionMaps, ImageGc, Options, Reserved, Serving, Shutdown};
+use keelson_kubelet::{Eviction, EvictionMaps, ImageGc, ImageVerification, Options, Reserved, Serving, Shutdown};
 use keelson_machinery::quantity::Quantity;
 use keelson_stdx::failure::{Context, Result};
 use serde::Deserialize;
@@ -60,8 +60,19 @@ pub fn apply_tuning(c: &Configuration, o: &mut Options) -> Result<()> {
         .map_err(|why| invalid("tracing", why))?;
     o.reserved = reserved(c)?;
     o.eviction = eviction(c, o.eviction.clone())?;
+    super::placement::apply(c, o)?;
+    super::enforcement::apply(c, o)?;
+    o.serving.system_log_handler = c.get("enableSystemLogHandler")?;
+    o.serving.system_log_query = c.get("enableSystemLogQuery")?;
     o.shutdown = shutdown(c)?;
     o.image_gc = image_gc(c)?;
+    o.image_verification = image_verification(c)?;
+    o.ids_per_pod = c.get("userNamespaces.idsPerPod")?;
+    ensure(
+        o.ids_per_pod > 0 && o.ids_per_pod.is_multiple_of(1 << 16),
+        "userNamespaces.idsPerPod",
+        "must be a positive multiple of 65536",
+    )?;
     o.file_check_frequency = c.period("fileCheckFrequency")?;
     o.pods_max = c.get("maxPods")?;
     if let per_core @ 1.. = c.get::<u32>("podsPerCore")? {
@@ -118,7 +129,7 @@ fn serving(c: &Configuration) -> Result<Serving> {
             &c.get::<Vec<String>>("tlsCipherSuites")?,
         )?,
         certificate_pending: c.get("serverTLSBootstrap")?,
-        configz: None,
+        ..Serving::default()
     })
 }
 
@@ -201,4 +212,36 @@ fn image_gc(c: &Configuration) -> Result<ImageGc> {
         &format!("must be less than {high}"),
     )?;
     Ok(gc)
+}
+
+fn image_verification(configuration: &Configuration) -> Result<ImageVerification> {
+    const POLICY: &str = "imagePullCredentialsVerificationPolicy";
+    const ALLOWLIST: &str = "preloadedImagesVerificationAllowlist";
+    let allowlist: Vec<String> = configuration.get(ALLOWLIST)?;
+    let is_valid = |entry: &String| {
+        let has_tag = entry.rsplit('/').next().is_some_and(|last| last.contains(':'));
+        !has_tag && !entry.strip_suffix("/*").unwrap_or(entry).contains(['*', '@', ' '])
+    };
+    let policy = match configuration.get::<String>(POLICY)?.as_str() {
+        "NeverVerify" => ImageVerification::Never,
+        "NeverVerifyPreloadedImages" => ImageVerification::PulledImages,
+        "AlwaysVerify" => ImageVerification::AllExcept(Vec::new()),
+        "NeverVerifyAllowlistedImages" => {
+            ensure(
+                allowlist.iter().all(is_valid),
+                ALLOWLIST,
+                "an entry is a name without a tag or digest, or ends with /*",
+            )?;
+            return Ok(ImageVerification::AllExcept(allowlist));
+        }
+        _ => {
+            let reason =
+                "must be NeverVerify, NeverVerifyPreloadedImages, NeverVerifyAllowlistedImages or AlwaysVerify";
+            return Err(invalid(POLICY, reason));
+        }
+    };
+    if !allowlist.is_empty() {
+        tracing::warn!("{ALLOWLIST} has no effect without the policy NeverVerifyAllowlistedImages");
+    }
+    Ok(policy)
 }

@@ -105,3 +105,30 @@ fn wrong_values_stop_the_start() {
         assert!(error.contains(message), "{error}");
     }
 }
+
+#[test]
+fn the_resource_managers_are_checked_against_the_machine() {
+    let flags = "--cpu-manager-policy=static --reserved-cpus=0 --cpu-manager-policy-options=full-pcpus-only=true \
+        --memory-manager-policy=Static --reserved-memory=0:memory=100Mi --topology-manager-policy=restricted";
+    let (_, options) = load(&[""], flags).unwrap();
+    assert!(options.placement.static_cpus.unwrap().full_cores_only);
+    assert_eq!(options.reserved.cpu_milli, 1000);
+    for (file, remedy) in [
+        ("cpuManagerPolicy: static", "set reservedSystemCPUs"),
+        ("cpuManagerPolicy: Static", "must be none or static"),
+        ("memoryManagerPolicy: Static", "must have 104857600"),
+        (
+            "memoryManagerPolicy: Static\nreservedMemory: [{numaNode: 999, limits: {memory: 1Gi}}]",
+            "NUMA node 999",
+        ),
+        (
+            "topologyManagerPolicy: restricted\ntopologyManagerScope: node",
+            "container or pod",
+        ),
+    ] {
+        let refusal = load(&[file], "").map(drop).unwrap_err().to_string();
+        assert!(refusal.contains(remedy), "{refusal}");
+    }
+    // Released versions started with these.
+    load(&["cpuManagerPolicyOptions: {other: x}\ntopologyManagerScope: node\ncpuCFSQuotaPeriod: 9s\nmemoryThrottlingFactor: 7"], "").unwrap();
+}

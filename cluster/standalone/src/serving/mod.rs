@@ -13,8 +13,10 @@ use keelson_apiserver::tls::Caller;
 use keelson_client::transport::BoxError;
 use keelson_metrics::{HealthChecks, Registry};
 use keelson_net::{Connection, Connections, EverySecond};
+use keelson_status_pages::{StatusPages, accept_header};
 use keelson_stdx::failure::{Context, Result};
 use keelson_stdx::log_level;
+use keelson_upstream::Features;
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -39,19 +41,52 @@ pub struct ServingArgs {
     guard: GuardArgs,
 }
 
+/// The source of the page `/metrics`.
+pub enum MetricsSource {
+    Registry(Registry),
+    /// A function that writes the text, or returns `None` while the component does not run.
+    Text(Box<dyn Fn() -> BoxFuture<'static, Option<String>> + Send + Sync>),
+}
+
 /// What a component shows.
 pub struct Pages {
-    /// Writes `/metrics`; `None` while the component does not run.
-    pub metrics: Box<dyn Fn() -> BoxFuture<'static, Option<String>> + Send + Sync>,
+    pub metrics: MetricsSource,
     pub configz: Option<Value>,
+    pub status_pages: Option<StatusPages>,
 }
 
 impl Pages {
-    /// With the metrics of a registry.
-    pub fn new(registry: Registry, configz: Option<Value>) -> Pages {
+    /// Creates the pages of the controller manager or the scheduler.
+    pub fn new(component: &'static str, features: Features, registry: Registry, configz: Option<Value>) -> Pages {
+        let status_pages = StatusPages::new(component, features, &["/healthz", "/livez", "/metrics", "/readyz"]);
         Pages {
-            metrics: Box::new(move || Box::pin(std::future::ready(Some(registry.render())))),
+            metrics: MetricsSource::Registry(registry),
             configz,
+            status_pages: Some(status_pages),
+        }
+    }
+}
+
+fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+impl MetricsSource {
+    async fn respond(&self, accept: &str) -> Response<Full<Bytes>> {
+        match self {
+            MetricsSource::Registry(registry) => {
+                let page = registry.scrape(accept);
+                response(StatusCode::OK, page.content_type(), page.into_bytes())
+            }
+            MetricsSource::Text(write) => match write().await {
+                Some(text) => response(StatusCode::OK, keelson_metrics::CONTENT_TYPE, text),
+                None => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, "the component does not run\n"),
+            },
         }
     }
 }
@@ -135,14 +170,13 @@ impl Server {
                     self.checks.record(&path[1..], "ping", true);
                     (StatusCode::OK, TEXT, "ok".to_owned())
                 }
-                ("/metrics", _) => match (self.pages.metrics)().await {
-                    Some(page) => (StatusCode::OK, keelson_metrics::CONTENT_TYPE, page),
-                    None => (
-                        StatusCode::SERVICE_UNAVAILABLE,
-                        TEXT,
-                        "the component does not run\n".to_owned(),
-                    ),
-                },
+                ("/metrics", _) => return self.pages.metrics.respond(accept_header(&head.headers)).await,
+                (path, _)
+                    if let Some(pages) = &self.pages.status_pages
+                        && let Some(page) = pages.respond(path, &head.headers) =>
+                {
+                    (page.status, page.content_type, page.body)
+                }
                 ("/metrics/slis", _) => (StatusCode::OK, keelson_metrics::CONTENT_TYPE, self.checks.render()),
                 (log_level::PATH, _) if head.method == http::Method::PUT => {
                     let (code, text) = log_level::put(&body.collect().await.unwrap_or_default().to_bytes());
@@ -152,11 +186,6 @@ impl Server {
                 _ => (StatusCode::NOT_FOUND, TEXT, "404 page not found\n".to_owned()),
             },
         };
-        let mut response = Response::new(Full::from(text));
-        *response.status_mut() = status;
-        response
-            .headers_mut()
-            .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-        response
+        response(status, content_type, text)
     }
 }

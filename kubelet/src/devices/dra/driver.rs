@@ -1,8 +1,10 @@
 //! The calls to one instance of a DRA driver.
+use super::health::HealthWatch;
 use crate::plugins::{Plugin, within};
 use keelson_proto_node::dra::{self as pb, dra_plugin_client::DraPluginClient};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::Channel;
 use tower::util::MapRequest;
@@ -21,6 +23,8 @@ pub struct Device {
     pub pool: String,
     pub name: String,
     pub cdi_ids: Vec<String>,
+    #[serde(default)]
+    pub share_id: Option<String>,
     requests: Vec<String>,
 }
 
@@ -35,13 +39,15 @@ impl Device {
 #[derive(Clone)]
 pub struct Driver {
     pub socket: PathBuf,
+    /// It is `None` while the health of devices is not reported.
+    pub health: Option<Arc<HealthWatch>>,
     name: String,
     client: DraPluginClient<MapRequest<Channel, Versioned>>,
 }
 
-/// The two versions differ in the path alone.
-fn as_v1beta1(mut request: Request) -> Request {
-    if let Ok(uri) = request.uri().to_string().replace(V1, V1BETA1).parse() {
+/// Sends a request to another version of its service. The versions differ in the path alone.
+pub fn with_version(mut request: Request, compiled: &str, wanted: &str) -> Request {
+    if let Ok(uri) = request.uri().to_string().replace(compiled, wanted).parse() {
         *request.uri_mut() = uri;
     }
     request
@@ -52,7 +58,7 @@ impl Driver {
         let offers = |service| plugin.versions.iter().any(|offered| offered == service);
         let versioned: Versioned = match (offers(V1), offers(V1BETA1)) {
             (true, _) => std::convert::identity,
-            (_, true) => as_v1beta1,
+            (_, true) => |request| with_version(request, V1, V1BETA1),
             _ => {
                 return Err(format!(
                     "none of services supported by the plugin ({:?}) are supported by the kubelet ({:?})",
@@ -63,6 +69,7 @@ impl Driver {
         };
         Ok(Driver {
             socket: plugin.endpoint.clone(),
+            health: None,
             name: plugin.name.clone(),
             client: DraPluginClient::new(MapRequest::new(keelson_grpc::unix_channel(&plugin.endpoint), versioned)),
         })
@@ -79,6 +86,7 @@ impl Driver {
             pool: d.pool,
             name: d.name,
             cdi_ids: d.cdi_ids,
+            share_id: d.share_id,
             requests: d.requests,
         };
         let mut devices = Vec::new();

@@ -1,16 +1,20 @@
 //! The DRA drivers of this node. The ResourceSlices of a driver that stays away are deleted, so that the scheduler
 //! sends no more pods for it.
-use super::driver::Driver;
+use super::driver::{Device, Driver};
+use super::health::HealthWatch;
 use crate::Options;
 use crate::devices::checkpoint::Checkpoint;
+use crate::devices::health::Health;
 use crate::plugins::{Handler, Plugin};
 use futures::future::BoxFuture;
 use keelson_client::Client;
+use keelson_upstream::Gate;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UnixStream;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 const PROBE_PERIOD: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 5000 });
@@ -30,15 +34,26 @@ struct Instances {
 pub struct Drivers {
     by_name: Arc<Checkpoint<BTreeMap<String, Instances>>>,
     node_name: String,
+    /// It is `None` while the health of devices is not reported.
+    health_changed: Option<Arc<Notify>>,
     client: Client,
     stop: CancellationToken,
 }
 
 impl Drivers {
-    pub fn open(options: &Options, client: Client, stop: CancellationToken) -> crate::Result<Self> {
+    pub fn open(
+        options: &Options,
+        client: Client,
+        health_changed: Arc<Notify>,
+        stop: CancellationToken,
+    ) -> crate::Result<Self> {
         let by_name = Arc::new(Checkpoint::open(options.root_dir.join("dra-drivers.json"))?);
         let drivers = Drivers {
             by_name,
+            health_changed: options
+                .features
+                .has(Gate::ResourceHealthStatus)
+                .then_some(health_changed),
             node_name: options.node_name.clone(),
             client,
             stop,
@@ -60,6 +75,17 @@ impl Drivers {
             }
         }
         Err(format!("DRA driver {name} is not registered"))
+    }
+
+    /// Returns what the newest instance of its driver reports of a device.
+    pub fn health(&self, device: &Device) -> Option<Health> {
+        self.by_name
+            .lock()
+            .get(&device.driver)?
+            .all
+            .iter()
+            .rev()
+            .find_map(|driver| driver.health.as_ref()?.get(device))
     }
 
     fn spawn_monitor(&self, name: &str) {
@@ -114,7 +140,11 @@ impl Drivers {
         if !(1..=253).contains(&name.len()) || !name.chars().all(allowed) {
             return Err(format!("DRA driver name {name:?} is not a DNS subdomain"));
         }
-        let driver = Driver::new(plugin)?;
+        let mut driver = Driver::new(plugin)?;
+        driver.health = self
+            .health_changed
+            .clone()
+            .map(|changed| Arc::new(HealthWatch::start(&plugin.endpoint, changed, &self.stop)));
         let known = self.by_name.commit(|by_name| {
             let known = by_name.contains_key(name);
             by_name.entry(name.clone()).or_default().all.push(driver);

@@ -4,9 +4,11 @@
 //! A claim is recorded before its driver is called, because a call that fails may have prepared it all the same.
 mod driver;
 mod drivers;
+mod health;
 mod resolve;
 
 pub use driver::Device;
+pub use resolve::comes_from_claim;
 
 use super::checkpoint::Checkpoint;
 use crate::Options;
@@ -19,7 +21,7 @@ use resolve::Reserved;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
 use tokio_util::sync::CancellationToken;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -34,6 +36,14 @@ struct Claim {
     /// Not stored: the machine may have been rebooted, so a new agent prepares again before a new sandbox.
     #[serde(skip)]
     prepared: bool,
+}
+
+/// The devices that a container gets by one reference to a claim.
+pub struct UsedDevices {
+    pub claim_name: String,
+    /// The name under which the container's status lists them.
+    pub status_name: String,
+    pub devices: Vec<Device>,
 }
 
 pub struct Claims {
@@ -65,9 +75,14 @@ fn batches<'a>(claims: impl Iterator<Item = &'a Claim>) -> BTreeMap<String, pb::
 }
 
 impl Claims {
-    pub fn open(options: &Options, client: &Client, stop: &CancellationToken) -> crate::Result<Self> {
+    pub fn open(
+        options: &Options,
+        client: &Client,
+        health_changed: Arc<Notify>,
+        stop: &CancellationToken,
+    ) -> crate::Result<Self> {
         Ok(Claims {
-            drivers: Drivers::open(options, client.clone(), stop.clone())?,
+            drivers: Drivers::open(options, client.clone(), health_changed, stop.clone())?,
             client: client.clone(),
             state: Checkpoint::open(options.root_dir.join("dra-claims.json"))?,
             locks: Default::default(),
@@ -170,15 +185,10 @@ impl Claims {
     }
 
     /// The claims that the container names, each with the devices that the container gets of it.
-    pub fn of_container(&self, pod: &Pod, c: &Container) -> Result<Vec<(String, Vec<Device>)>, String> {
+    pub fn of_container(&self, pod: &Pod, c: &Container) -> Result<Vec<UsedDevices>, String> {
         let mut found = Vec::new();
-        for entry in pod.spec().resource_claims.iter().flatten() {
-            let uses = c.resources.iter().flat_map(|r| r.claims.iter().flatten());
-            let uses = uses.filter(|used| used.name == entry.name);
-            let requests: Vec<&str> = uses.map(|used| used.request.as_deref().unwrap_or_default()).collect();
-            let Some(name) = resolve::claim_name(pod, entry)?.filter(|_| !requests.is_empty()) else {
-                continue;
-            };
+        for reference in resolve::references(pod, c)? {
+            let name = reference.claim_name;
             let state = self.state.lock();
             let claim = state
                 .get(&key(pod, name))
@@ -187,8 +197,14 @@ impl Claims {
             let devices = claim
                 .devices
                 .iter()
-                .filter(|d| requests.iter().any(|request| d.serves(request)));
-            found.push((name.to_owned(), devices.cloned().collect()));
+                .filter(|device| device.serves(reference.request))
+                .cloned()
+                .collect();
+            found.push(UsedDevices {
+                claim_name: name.to_owned(),
+                status_name: reference.status_name,
+                devices,
+            });
         }
         Ok(found)
     }

@@ -1,6 +1,7 @@
 //! Gives devices to a pod's containers, and turns the plugins' answers into container configuration.
 use super::choice::{Choice, Unavailable};
 use super::{Allocation, CALL_TIMEOUT, Endpoint, Ids, Plugins, State};
+use crate::placement::Placement;
 use crate::plugins::within;
 use crate::pod::{PodExt, is_sidecar};
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -25,7 +26,9 @@ impl State {
             .find_map(|c| {
                 let limits = c.resources.as_ref()?.limits.as_ref()?;
                 limits.iter().find_map(|(resource, amount)| {
-                    self.resources.get(resource)?;
+                    self.resources
+                        .get(resource)
+                        .filter(|_| !crate::devices::comes_from_claim(pod, resource))?;
                     let count = usize::try_from(Quantity::parse(&amount.0).ok()?.value()).ok()?;
                     let met = self
                         .of_pod(pod.uid())
@@ -77,7 +80,7 @@ impl State {
 
 impl Plugins {
     /// Before a sandbox is made: checks the devices that the pod has from before a reboot, and allocates the others.
-    pub async fn admit(&self, pod: &Pod) -> Result<(), Unavailable> {
+    pub async fn admit(&self, pod: &Pod, placement: Option<&Placement>) -> Result<(), Unavailable> {
         {
             let state = self.state.lock();
             for Allocation { resource, ids, .. } in state.of_pod(pod.uid()) {
@@ -89,14 +92,20 @@ impl Plugins {
                 }
             }
         }
-        self.allocate(pod).await
+        self.allocate(pod, placement).await
     }
 
-    async fn allocate(&self, pod: &Pod) -> Result<(), Unavailable> {
+    async fn allocate(&self, pod: &Pod, placement: Option<&Placement>) -> Result<(), Unavailable> {
         let unmet = || self.state.lock().unmet(pod);
         while let Some(request) = unmet() {
             let _turn = self.allocating.lock().await;
-            let choice = self.state.lock().choice(pod, &request)?;
+            let mut choice = self.state.lock().choice(pod, &request)?;
+            if let Some(affinity) =
+                placement.and_then(|placement| placement.assignment(pod.uid(), request.container)?.affinity)
+            {
+                let state = self.state.lock();
+                choice.prefer(|id| !state.numa_nodes(request.resource, id).is_disjoint(&affinity));
+            }
             let endpoint = self.state.lock().endpoint(request.resource)?;
             let allocation = endpoint.allocate(&request, choice).await.map_err(Unavailable::Failed)?;
             let record = |state: &mut State| state.pods.entry(pod.uid().to_owned()).or_default().push(allocation);
@@ -108,7 +117,7 @@ impl Plugins {
     /// Before each start of a container: lets the plugins reset its devices, and returns what they add to it.
     pub async fn before_start(&self, pod: &Pod, c: &Container) -> Result<cri::ContainerConfig, String> {
         // A plugin may have registered since the sandbox was made.
-        self.allocate(pod).await.map_err(|e| e.to_string())?;
+        self.allocate(pod, None).await.map_err(|e| e.to_string())?;
         let own: Vec<Allocation> = self
             .state
             .lock()

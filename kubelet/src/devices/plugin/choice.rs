@@ -1,7 +1,7 @@
 //! Which devices a container gets. No I/O.
 use super::Ids;
 
-/// Why a pod has no devices.
+/// Why a pod has no devices, or no CPUs and memory of its own.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// Other pods hold them. They may be ending: a pod that was deleted by force has left the scheduler's count.
@@ -12,6 +12,12 @@ pub enum Unavailable {
     Unregistered(String),
     #[error("{0}")]
     Failed(String),
+    /// The policy of the topology manager refuses the pod.
+    #[error("Resources cannot be allocated with Topology locality")]
+    Misaligned,
+    /// The pod would get a part of a physical core.
+    #[error("SMT Alignment Error: {0}")]
+    PartialCores(String),
 }
 
 /// The candidates for one request.
@@ -45,6 +51,18 @@ impl Choice {
         } else {
             Unavailable::Failed(why)
         })
+    }
+
+    /// Narrows the choice to the devices that are close, or takes all of those if they are too few.
+    pub fn prefer(&mut self, is_close: impl Fn(&String) -> bool) {
+        let (close, distant): (Ids, Ids) = std::mem::take(&mut self.free).into_iter().partition(is_close);
+        if close.len() >= self.missing {
+            self.free = close;
+        } else {
+            self.missing -= close.len();
+            self.reused.extend(close);
+            self.free = distant;
+        }
     }
 
     /// Follows the plugin's preference as far as it names free devices.

@@ -7,10 +7,13 @@ pub use choice::Unavailable;
 pub use registrar::Registrar;
 
 use super::checkpoint::Checkpoint;
-use k8s_openapi::api::core::v1::NodeStatus;
+use crate::placement::{CpuSet, DeviceSupplies, Supply};
+use crate::pod::PodExt;
+use k8s_openapi::api::core::v1::{NodeStatus, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use keelson_proto_node::device_plugin::{self as pb, device_plugin_client::DevicePluginClient};
-use keelson_proto_node::pod_resources::PluginDevices;
+use keelson_proto_node::pod_resources::{PluginDevices, Topology};
+use prost::Message;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -78,6 +81,13 @@ impl State {
         self.pods.get(uid).into_iter().flatten()
     }
 
+    /// Returns the NUMA nodes that a device is close to, if its plugin says so.
+    fn numa_nodes(&self, resource: &str, id: &str) -> CpuSet {
+        let encoded = self.describe(resource, id).topology.unwrap_or_default();
+        let nodes = Topology::decode(&*encoded).unwrap_or_default().nodes;
+        nodes.into_iter().filter_map(|node| node.id.try_into().ok()).collect()
+    }
+
     fn describe(&self, resource: &str, id: &str) -> PluginDevices {
         let device = self.resources.get(resource).and_then(|r| r.devices.get(id));
         PluginDevices {
@@ -128,6 +138,48 @@ impl Plugins {
         let own = state.of_pod(uid).filter(|a| a.container == container);
         own.flat_map(|a| a.ids.iter().map(|id| state.describe(&a.resource, id)))
             .collect()
+    }
+
+    /// Returns where the devices are that a pod could get. A resource whose plugin names no NUMA node is left out.
+    pub fn supplies(&self, pod: &Pod) -> DeviceSupplies {
+        let state = &*self.state.lock();
+        let mut all = DeviceSupplies::new();
+        for (name, resource) in state
+            .resources
+            .iter()
+            .filter(|(name, _)| !super::comes_from_claim(pod, name))
+        {
+            let mut free: BTreeSet<_> = resource.healthy().collect();
+            let others = state
+                .pods
+                .iter()
+                .filter(|(uid, _)| *uid != pod.uid())
+                .flat_map(|(_, allocations)| allocations);
+            for id in others
+                .filter(|allocation| allocation.resource == *name)
+                .flat_map(|allocation| &allocation.ids)
+            {
+                free.remove(id);
+            }
+            for id in resource.devices.keys() {
+                let numa_nodes = state.numa_nodes(name, id);
+                if !numa_nodes.is_empty() {
+                    all.entry(name.clone()).or_default().push(Supply {
+                        numa_nodes,
+                        total: 1,
+                        free: free.contains(id).into(),
+                    });
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns whether a device is healthy, or `None` if its plugin has not listed it.
+    pub fn is_healthy(&self, resource: &str, id: &str) -> Option<bool> {
+        let state = self.state.lock();
+        let resource = state.resources.get(resource)?;
+        Some(resource.devices.get(id)?.health == "Healthy" && resource.endpoint.is_some())
     }
 
     /// Uids of the pods that hold devices.

@@ -147,6 +147,7 @@ impl Owner {
             let counts = |resource: &Resource| (resource.devices.len(), resource.healthy().count());
             let before = counts(resource);
             change(resource);
+            self.agent.devices.health_changed.notify_one();
             if counts(resource) != before {
                 self.agent.node_changed.notify_one();
             }

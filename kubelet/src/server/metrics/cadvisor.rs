@@ -1,23 +1,28 @@
 //! `/metrics/cadvisor`: the series of cAdvisor that dashboards and alerts use.
 use super::seconds;
 use crate::agent::Agent;
+use crate::cgroups::pressure::{self, Pressure};
 use crate::cgroups::usage::Group;
 use crate::pod::{PodExt, resources};
 use crate::stats::host::{self, Interface};
 use crate::stats::{ContainerStats, PodStats, Usage};
 use jiff::Timestamp;
 use keelson_metrics::{Labels, Samples, float};
+use keelson_upstream::Gate;
 
 pub fn render(agent: &Agent, pods: &[PodStats]) -> String {
     let mut page = Samples::with_helps(super::HELPS);
     let mut root = Subject::new(&mut page, "/".to_owned(), None);
     root.usage(&host::usage());
+    root.pressure(agent, Pressure::of_machine);
     root.network(&host::interfaces(std::process::id()));
     let all = agent.cgroups.all_pods();
     Subject::new(&mut page, all.id(), None).cgroup(&all, Usage::of(&all));
     for stats in pods {
         let group = agent.cgroups.of_pod(&stats.pod);
-        Subject::new(&mut page, group.id(), Some(stats)).cgroup(&group, stats.usage);
+        let mut pod = Subject::new(&mut page, group.id(), Some(stats));
+        pod.cgroup(&group, stats.usage);
+        pod.pressure(agent, |resource| group.pressure(resource));
         if let Some((id, _)) = &stats.sandbox {
             let own = group.child(id);
             let mut sandbox = Subject::new(&mut page, own.id(), Some(stats));
@@ -30,6 +35,7 @@ pub fn render(agent: &Agent, pods: &[PodStats]) -> String {
             let mut container = Subject::new(&mut page, own.id(), Some(stats));
             (container.container, container.name, container.image) = (&c.name, &c.id, &c.image);
             container.cgroup(&own, Some(c.usage));
+            container.pressure(agent, |resource| own.pressure(resource));
             container.specification(stats, c, agent.machine.memory_bytes);
         }
     }
@@ -84,6 +90,22 @@ impl<'a> Subject<'a> {
         labels.extend(extra);
         labels.sort_unstable();
         self.page.add(name, &labels, value, Some(self.at.as_millisecond()));
+    }
+
+    fn pressure(&mut self, agent: &Agent, read: impl Fn(&str) -> Option<Pressure>) {
+        for resource in pressure::RESOURCES
+            .into_iter()
+            .filter(|_| agent.options.features.has(Gate::KubeletPSI))
+        {
+            let Some(pressure) = read(resource) else { continue };
+            for (kind, stalls) in [("waiting", pressure.some), ("stalled", pressure.full)] {
+                self.add(
+                    &format!("container_pressure_{resource}_{kind}_seconds_total"),
+                    &[],
+                    stalls.total as f64 / 1e6,
+                );
+            }
+        }
     }
 
     fn usage(&mut self, usage: &Usage) {

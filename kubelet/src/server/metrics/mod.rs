@@ -17,9 +17,10 @@ fn seconds(nanos: u64) -> f64 {
 }
 
 /// `/metrics`
-pub async fn own(state: &State) -> Response<Body> {
+pub async fn own(state: &State, accept: &str) -> Response<Body> {
     let agent = &state.agent;
-    let mut page = Samples::with_helps(HELPS);
+    let mut scraped = agent.metrics.registry.scrape(accept);
+    let mut page = Samples::for_page(&scraped, HELPS);
     let mut count = |name: &str, labels: Labels<'_>, count: usize| page.add(name, labels, count as f64, None);
     count("kubelet_node_name", &[("node", &agent.options.node_name)], 1);
     count(
@@ -57,14 +58,16 @@ pub async fn own(state: &State) -> Response<Body> {
     add_claims(&mut page, state).await;
     add_certificates(&mut page, state);
     add_volumes(&mut page, state);
-    answer::typed(CONTENT_TYPE, page.take_text() + &agent.metrics.registry.render())
+    page.append_to(&mut scraped);
+    answer::typed(scraped.content_type(), scraped.into_bytes())
 }
 
 /// `/metrics?component=NAME`: the page of another component of this process.
-pub fn component(state: &State, name: &str) -> Result<Response<Body>, Refusal> {
+pub fn component(state: &State, name: &str, accept: &str) -> Result<Response<Body>, Refusal> {
     let registry = state.agent.options.insight.component_metrics.get(name);
     let registry = registry.ok_or_else(|| Refusal::not_found(format!("no component {name:?} runs in this process")))?;
-    Ok(answer::typed(CONTENT_TYPE, registry.render()))
+    let page = registry.scrape(accept);
+    Ok(answer::typed(page.content_type(), page.into_bytes()))
 }
 
 fn add_certificates(page: &mut Samples, state: &State) {

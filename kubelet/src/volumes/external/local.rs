@@ -1,7 +1,7 @@
 //! PersistentVolumes on the node itself: `local` directories and disks, and `hostPath`.
-use super::plugin::{self, Job, Ownership, Plugin};
-use super::programs;
+use super::plugin::{self, Expansion, Job, Ownership, Plugin};
 use super::record::{Phase, Record};
+use super::{expand, programs};
 use crate::agent::Agent;
 use crate::volumes::{blocking, fs_group, host_path, make_dir, mounts, volume_dir};
 use crate::{Error, Result};
@@ -91,6 +91,30 @@ impl Plugin for Local {
             job.agent.warning(job.pod, None, "AlreadyMountedVolume", message);
         }
         Ok(Ownership::Unchanged)
+    }
+
+    fn needs_refresh(&self, root: &Path, record: &Record) -> bool {
+        record.block || mounts::is_mounted(&disk_mount(root, record)) || mounts::is_mounted(Path::new(&record.handle))
+    }
+
+    async fn expand(&self, job: &mut Job<'_>) -> Result<()> {
+        // A directory has no size of its own, unless a filesystem is mounted on it.
+        if !self.needs_refresh(job.root(), &job.record) {
+            return Ok(());
+        }
+        expand::run(job).await
+    }
+
+    async fn prepare_expansion(&self, job: &Job<'_>, _bytes: i64) -> Result<Option<Expansion>> {
+        // Whoever has mounted a filesystem also grows it.
+        if job.record.block || !is_disk(&job.record).await? {
+            return Ok(Some(Box::pin(std::future::ready(Ok(())))));
+        }
+        let device = job.record.handle.clone();
+        let mount_point = disk_mount(job.root(), &job.record);
+        Ok(Some(Box::pin(async move {
+            programs::grow_filesystem(&device, &mount_point).await
+        })))
     }
 
     async fn unmount(&self, agent: &Agent, record: &Record) -> Result<()> {

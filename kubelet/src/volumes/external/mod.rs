@@ -8,6 +8,7 @@
 mod api;
 mod attach;
 pub mod csi;
+mod expand;
 mod failure;
 mod figures;
 mod group;

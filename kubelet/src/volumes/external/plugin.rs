@@ -65,6 +65,9 @@ pub enum Ownership {
     Unchanged,
 }
 
+/// The step that grows a volume. It does nothing until it is awaited.
+pub type Expansion = BoxFuture<'static, Result<()>>;
+
 /// The operations on one kind of volume. All are idempotent, and those that change a volume never overlap.
 #[async_trait]
 pub trait Plugin: Sync {
@@ -100,7 +103,7 @@ pub trait Plugin: Sync {
     }
 
     /// Whether a mounted volume needs periodic calls of `refresh` and `expand`.
-    fn needs_refresh(&self) -> bool {
+    fn needs_refresh(&self, _root: &Path, _record: &Record) -> bool {
         false
     }
 
@@ -112,6 +115,11 @@ pub trait Plugin: Sync {
     /// Grows a mounted volume if that is due, and notes the new size in the record.
     async fn expand(&self, _job: &mut Job<'_>) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns the step that grows a mounted volume, or `None` if it cannot grow on a node.
+    async fn prepare_expansion(&self, _job: &Job<'_>, _bytes: i64) -> Result<Option<Expansion>> {
+        Ok(None)
     }
 
     /// Undoes `mount`. It removes no data.

@@ -78,3 +78,21 @@ pub async fn format_if_blank(device: &str, fs_type: &str, read_only: bool) -> Re
     let program = format!("mkfs.{fs_type}");
     succeeded(&program, &run(&program, arguments, FORMAT_TIMEOUT).await?)
 }
+
+/// Grows a mounted filesystem to the size of its device.
+pub async fn grow_filesystem(device: &str, mount_point: &Path) -> Result<()> {
+    let probe = run("blkid", &["-p", "-s", "TYPE", "-o", "value", "--", device], TIMEOUT).await?;
+    succeeded("blkid", &probe)?;
+    let mount_point = mount_point.to_string_lossy();
+    let (program, arguments) = match String::from_utf8_lossy(&probe.stdout).trim() {
+        "ext3" | "ext4" => ("resize2fs", vec!["--", device]),
+        "xfs" => ("xfs_growfs", vec!["-d", &mount_point]),
+        "btrfs" => ("btrfs", vec!["filesystem", "resize", "max", &mount_point]),
+        other => {
+            return Err(Error::Config(format!(
+                "{device} has the filesystem {other:?}; only ext3, ext4, xfs and btrfs can grow"
+            )));
+        }
+    };
+    succeeded(program, &run(program, &arguments, FORMAT_TIMEOUT).await?)
+}

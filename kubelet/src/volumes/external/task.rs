@@ -89,7 +89,11 @@ impl Task {
     }
 
     async fn refresh_while_wanted(&mut self, pod: &Pod, volume: &Volume) {
-        while let Some(record) = self.entry.mounted().filter(|r| r.kind.plugin().needs_refresh()) {
+        while let Some(record) = self
+            .entry
+            .mounted()
+            .filter(|r| r.kind.plugin().needs_refresh(&self.agent.options.root_dir, r))
+        {
             let due = async {
                 tokio::time::sleep(REFRESH_PAUSE_MIN).await;
                 tokio::time::timeout(self.agent.options.sync_frequency, self.entry.refresh.notified()).await

@@ -86,7 +86,7 @@ proptest! {
             let errors = validate(&s, &once, "", Formats::Known);
             prop_assert!(errors.is_empty(), "{:?}", told(&errors));
         }
-        prop_assert!(validate_update(&s, &once, &once, "").len() <= validate(&s, &once, "", Formats::Known).len());
+        prop_assert!(validate_update(&s, &once, &once, "", Formats::Known).len() <= validate(&s, &once, "", Formats::Known).len());
         duplicates(&s, &once);
     }
 

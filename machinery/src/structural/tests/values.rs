@@ -159,7 +159,7 @@ fn old_errors_pass_where_nothing_changed() {
     }));
     let old = object(json!({"a": "long", "b": "x", "map": [{"k": "1", "v": "long"}, {"k": "2"}], "atomic": ["long"]}));
     let fields = |new: Value| -> Vec<String> {
-        let errors = validate_update(&s, &object(new), &old, "");
+        let errors = validate_update(&s, &object(new), &old, "", Formats::Known);
         errors.into_iter().map(|e| e.field).collect()
     };
     assert_eq!(fields(old["spec"].clone()), Vec::<String>::new());

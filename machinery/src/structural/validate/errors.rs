@@ -53,6 +53,16 @@ impl Errors {
             message: format!("Invalid value: \"\": {} {}", quoted(path), what()),
         });
     }
+    pub fn out_of_range(&mut self, path: &Path, type_name: &str, format: &str) {
+        self.push(|| {
+            let format = match format {
+                "" => "(default format)".to_owned(),
+                name => format!("with format {name}"),
+            };
+            let message = format!("Invalid value: \"\": Checked value must be of type {type_name} {format} in {path}");
+            FieldError::new("<nil>", "FieldValueInvalid", message)
+        });
+    }
     pub fn wrong_type(&mut self, path: &Path, wanted: &str, found: &str) {
         self.add(path, "FieldValueTypeInvalid", || {
             format!("Invalid value: {found:?}: {path} in body must be of type {wanted}: {found:?}")

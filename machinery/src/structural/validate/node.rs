@@ -1,5 +1,5 @@
 //! The checks of one value, in upstream's order.
-use super::super::formats::Format;
+use super::super::formats::{Format, is_format_of_type};
 use super::super::number::Num;
 use super::super::path::Path;
 use super::super::ratchet::Old;
@@ -39,7 +39,7 @@ impl Validator {
             return outcome;
         }
         // Each kind of check that applies counts, passed or not, and so does the end.
-        let format = self.format_name(values);
+        let format = self.format_name(schema, values);
         if schema.kind.is_some() || self.is_int_or_string(schema) || !format.is_empty() {
             outcome.merge(self.kind(schema, format, value, path));
             outcome.passed += 1;
@@ -58,6 +58,9 @@ impl Validator {
                 }
             }
             Value::Number(n) => {
+                if self.formats == Formats::KnownAndNumeric {
+                    self.number_format(self.wanted(schema), format, n, path, &mut outcome);
+                }
                 self.number(values, Num::of(n), path, &mut outcome);
                 outcome.passed += 2;
             }
@@ -78,11 +81,12 @@ impl Validator {
     }
 
     fn is_int_or_string(&self, schema: &Schema) -> bool {
-        schema.int_or_string && self.formats == Formats::Known
+        schema.int_or_string && self.formats != Formats::All
     }
 
-    fn format_name<'v>(&self, values: &'v Values) -> &'v str {
+    fn format_name<'v>(&self, schema: &Schema, values: &'v Values) -> &'v str {
         match self.formats {
+            Formats::KnownAndNumeric if !is_format_of_type(&values.format, self.wanted(schema)) => "",
             Formats::Known if Format::of(&values.format).is_none() => "",
             _ => &values.format,
         }
@@ -173,6 +177,27 @@ impl Validator {
                     format!("should match '{pattern}, but pattern is invalid: {why}'")
                 });
             }
+        }
+    }
+
+    fn number_format(
+        &mut self,
+        type_name: &str,
+        format: &str,
+        number: &serde_json::Number,
+        path: &Path,
+        outcome: &mut Outcome,
+    ) {
+        let approximate = number.as_f64().unwrap_or_default();
+        let is_integer_below = |limit: f64| approximate.fract() == 0.0 && (-limit..limit).contains(&approximate);
+        let fits = match (type_name, format) {
+            ("integer", "int32") => is_integer_below(-f64::from(i32::MIN)),
+            ("integer", _) => number.is_i64() || is_integer_below(-(i64::MIN as f64)),
+            (_, "float") => (approximate as f32).is_finite(),
+            _ => true,
+        };
+        if check(outcome, fits) {
+            self.errors.out_of_range(path, type_name, format);
         }
     }
 

@@ -5,8 +5,9 @@
 use crate::crd::{self, is_true, remember_stored};
 use crate::field::{Errors, Field};
 use crate::{Context, Strategy, names as rules_of_names, standard};
-use keelson_machinery::structural::{is_known_format, unsupported};
+use keelson_machinery::structural::{is_format_of_type, unsupported};
 use keelson_machinery::tree::{by_key, items, text, text_set};
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Value, json};
 use validation_options::Asked;
 
@@ -87,8 +88,13 @@ impl Strategy for CustomResourceDefinition {
         if !c.subresource.is_empty() {
             return Vec::new();
         }
-        let before: std::collections::HashSet<String> = old.into_iter().flat_map(unknown_formats).collect();
-        let new = unknown_formats(object).into_iter().filter(|f| !before.contains(f));
+        let before: std::collections::HashSet<String> = old
+            .into_iter()
+            .flat_map(|old| unknown_formats(old, c.features.version()))
+            .collect();
+        let new = unknown_formats(object, c.features.version())
+            .into_iter()
+            .filter(|f| !before.contains(f));
         new.map(|format| format!("unrecognized format {format:?}")).collect()
     }
 
@@ -118,11 +124,12 @@ pub fn violations(definition: &Value) -> Errors {
     errors
 }
 
-fn unknown_formats(definition: &Value) -> Vec<String> {
+fn unknown_formats(definition: &Value, kubernetes: KubernetesVersion) -> Vec<String> {
     let found = std::cell::RefCell::new(Vec::new());
     let look = |schema: &Value| {
         let format = text(&schema["format"]);
-        if !format.is_empty() && schema["type"] == "string" && !is_known_format(format) {
+        let is_checked = schema["type"] == "string" || kubernetes >= KubernetesVersion::V1_36;
+        if !format.is_empty() && is_checked && !is_format_of_type(format, text(&schema["type"])) {
             found.borrow_mut().push(format.to_owned());
         }
         false

@@ -52,14 +52,14 @@ pub fn prepare_for_status_update(object: &mut Value, old: &Value) {
 }
 
 /// Everything that is asked of a new object, but for rules in CEL ([`with_rules`]).
-pub fn validate(kind: &CustomKind, schema: &Schema, object: &Value) -> Errors {
+pub fn validate(kind: &CustomKind, schema: &Schema, formats: Formats, object: &Value) -> Errors {
     let mut errors = type_of(kind, object);
     if !errors.is_empty() {
         return errors;
     }
     let root = Field::root(object);
     meta::of_new(kind.namespaced, Rule::DnsSubdomain, &root.at("metadata"), &mut errors);
-    errors.extend(structural::validate(schema, object, "", Formats::Known));
+    errors.extend(structural::validate(schema, object, "", formats));
     if let Some(scale) = &kind.scale {
         errors.extend(scale.validate_spec(object));
         errors.extend(scale.validate_status(object));
@@ -70,13 +70,13 @@ pub fn validate(kind: &CustomKind, schema: &Schema, object: &Value) -> Errors {
 }
 
 /// Everything that is asked of a changed object, but for rules in CEL ([`with_rules`]). What was wrong before and did not change passes.
-pub fn validate_update(kind: &CustomKind, schema: &Schema, object: &Value, old: &Value) -> Errors {
+pub fn validate_update(kind: &CustomKind, schema: &Schema, formats: Formats, object: &Value, old: &Value) -> Errors {
     let mut errors = type_of(kind, object);
     if !errors.is_empty() {
         return errors;
     }
     meta::of_changed(&Field::root(object).at("metadata"), &old["metadata"], &mut errors);
-    errors.extend(structural::validate_update(schema, object, old, ""));
+    errors.extend(structural::validate_update(schema, object, old, "", formats));
     if let Some(scale) = &kind.scale {
         errors.extend(scale.validate_spec(object));
         errors.extend(scale.validate_status(object));
@@ -87,14 +87,26 @@ pub fn validate_update(kind: &CustomKind, schema: &Schema, object: &Value, old: 
 }
 
 /// As [`validate_update`] for `/status`, where only the status is held against its schema.
-pub fn validate_status_update(kind: &CustomKind, schema: &Schema, object: &Value, old: &Value) -> Errors {
+pub fn validate_status_update(
+    kind: &CustomKind,
+    schema: &Schema,
+    formats: Formats,
+    object: &Value,
+    old: &Value,
+) -> Errors {
     let mut errors = type_of(kind, object);
     if !errors.is_empty() {
         return errors;
     }
     meta::of_changed(&Field::root(object).at("metadata"), &old["metadata"], &mut errors);
     if let (Some(status), Some(schema)) = (object.get("status"), schema.properties.get("status")) {
-        errors.extend(structural::validate_update(schema, status, &old["status"], "status"));
+        errors.extend(structural::validate_update(
+            schema,
+            status,
+            &old["status"],
+            "status",
+            formats,
+        ));
     }
     if let Some(scale) = &kind.scale {
         errors.extend(scale.validate_status(object));

@@ -74,7 +74,7 @@ fn what_the_schema_does_not_see() {
         object(json!({"replicas": -1, "set": ["a", "a"], "t": {"apiVersion": "v1", "metadata": {"namespace": "A"}}}));
     o["status"] = json!({"replicas": "x", "selector": 1});
     assert_eq!(
-        told(&validate(&kind, &schema, &o)),
+        told(&validate(&kind, &schema, Formats::Known, &o)),
         [
             ".spec.replicas: Invalid value: -1: should be a non-negative integer",
             ".status.replicas: Invalid value: 0: .status.replicas accessor error: x is of the type string, expected int64",
@@ -86,7 +86,7 @@ fn what_the_schema_does_not_see() {
     );
     o["kind"] = json!("D");
     assert_eq!(
-        told(&validate(&kind, &schema, &o)),
+        told(&validate(&kind, &schema, Formats::Known, &o)),
         ["kind: Invalid value: \"D\": must be C"]
     );
 }
@@ -95,16 +95,31 @@ fn what_the_schema_does_not_see() {
 fn updates_forgive_what_was_there() {
     let (kind, schema) = kind();
     let old = object(json!({"set": ["a", "a"]}));
-    assert!(validate_update(&kind, &schema, &object(json!({"set": ["a", "a", "b", "b"]})), &old).is_empty());
+    assert!(
+        validate_update(
+            &kind,
+            &schema,
+            Formats::Known,
+            &object(json!({"set": ["a", "a", "b", "b"]})),
+            &old
+        )
+        .is_empty()
+    );
     let new = object(json!({"set": ["b", "b"]}));
     assert_eq!(
-        told(&validate_update(&kind, &schema, &new, &object(json!({})))),
+        told(&validate_update(
+            &kind,
+            &schema,
+            Formats::Known,
+            &new,
+            &object(json!({}))
+        )),
         ["spec.set[1]: Duplicate value: \"b\""]
     );
     let mut new = object(json!({}));
     new["status"] = json!({"s": 1});
     assert_eq!(
-        told(&validate_status_update(&kind, &schema, &new, &old)),
+        told(&validate_status_update(&kind, &schema, Formats::Known, &new, &old)),
         ["status.s: Invalid value: \"integer\": s in body must be of type string: \"integer\""]
     );
 }

@@ -12,7 +12,27 @@ use serde_json::{Value, json};
 /// Does the cleanup. It can be repeated.
 pub async fn run(client: &Client, features: &Features) -> Result<()> {
     remove_newer_roles(client, features.version()).await?;
-    align_defaults(client, features).await
+    align_defaults(client, features).await?;
+    align_defaults_of_drivers(client, features).await
+}
+
+/// Stores or removes the default of `preventPodSchedulingIfMissing`.
+async fn align_defaults_of_drivers(client: &Client, features: &Features) -> Result<()> {
+    const DRIVERS: &str = "/apis/storage.k8s.io/v1/csidrivers";
+    const FIELD: &str = "preventPodSchedulingIfMissing";
+    let outdated = if features.has(Gate::VolumeLimitScaling) {
+        Value::Null
+    } else {
+        json!(false)
+    };
+    let mut pages = Pages::new(client, DRIVERS);
+    while let Some(drivers) = pages.next().await? {
+        for driver in drivers.iter().filter(|driver| driver["spec"][FIELD] == outdated) {
+            let patch = json!({"metadata": {"resourceVersion": meta::resource_version(driver)}, "spec": {FIELD: null}});
+            untyped::patch(client, &format!("{DRIVERS}/{}", meta::name(driver)), &patch).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Stores or removes the default of `maxUnavailable`, because reads return an object as it is stored.

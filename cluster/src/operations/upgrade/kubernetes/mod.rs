@@ -4,6 +4,7 @@
 //! it. Each machine then restarts its process by itself, control-plane nodes one at a time, so an interrupted command or a
 //! machine that is down leaves no cluster in between.
 
+mod behavior;
 mod cleanup;
 mod review;
 

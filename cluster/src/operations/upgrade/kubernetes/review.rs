@@ -21,6 +21,7 @@ pub async fn run(client: &Client, current: &Features, target: &Features) -> Resu
     let version = target.version();
     let is_downgrade = version < current.version();
     let mut count = 0;
+    let mut lost_effects = Vec::new();
     let mut visited = BTreeSet::from(UNCHANGED_RESOURCES);
     for kind in keelson_kinds::served(current).filter(|kind| kind.is_stored() && visited.insert(&kind.plural)) {
         let root = if kind.group.is_empty() { "api" } else { "apis" };
@@ -28,6 +29,11 @@ pub async fn run(client: &Client, current: &Features, target: &Features) -> Resu
         let mut pages = Pages::new(client, &path);
         while let Some(objects) = pages.next().await? {
             for object in &objects {
+                if let Some(effect) = super::behavior::lost_effect(object, current, target)
+                    && lost_effects.len() < PRINTED_FINDINGS_MAX
+                {
+                    lost_effects.push(format!("  {}: {effect}", describe(kind, object)));
+                }
                 for conflict in version_change::conflicts(kind, object, current, target) {
                     count += 1;
                     if count <= PRINTED_FINDINGS_MAX {
@@ -48,6 +54,12 @@ pub async fn run(client: &Client, current: &Features, target: &Features) -> Resu
     if count > 0 {
         println!(
             "The objects above keep working, but {version} would refuse them as new ones. Correct their manifests."
+        );
+    }
+    if !lost_effects.is_empty() {
+        println!(
+            "These objects have less effect in {version}:\n{}",
+            lost_effects.join("\n")
         );
     }
     let is_new = |gate: &Gate| gate.is_on_upstream(version) && !gate.is_on_upstream(current.version());

@@ -1,7 +1,6 @@
 //! Volumes of CSI drivers (upstream: pkg/volume/csi). The driver mounts; the kubelet only creates and removes empty
 //! directories for it.
 mod drivers;
-mod expand;
 mod node_info;
 mod requests;
 mod volume_data;
@@ -9,9 +8,9 @@ mod volume_data;
 pub use drivers::{Drivers, Registration, node_registered, update_limit};
 
 use super::figures::Figures;
-use super::plugin::{Job, Ownership, Plugin};
+use super::plugin::{Expansion, Job, Ownership, Plugin};
 use super::record::{Phase, Record};
-use super::{api, attach};
+use super::{api, attach, expand};
 use crate::agent::Agent;
 use crate::plugins::within;
 use crate::volumes::{blocking, make_dir, mounts, tree, volume_dir};
@@ -73,7 +72,7 @@ fn clean_up(path: &Path) -> Result<()> {
 }
 
 /// Whether the driver is certainly not working on the call any more.
-fn is_final(error: &Error) -> bool {
+pub(super) fn is_final(error: &Error) -> bool {
     let Error::Cri(status) = error else { return true };
     let open = [
         Code::Cancelled,
@@ -146,7 +145,7 @@ impl Plugin for Csi {
         mounts::has_labels(target)
     }
 
-    fn needs_refresh(&self) -> bool {
+    fn needs_refresh(&self, _root: &Path, _record: &Record) -> bool {
         true
     }
 
@@ -161,6 +160,17 @@ impl Plugin for Csi {
 
     async fn expand(&self, job: &mut Job<'_>) -> Result<()> {
         expand::run(job).await
+    }
+
+    async fn prepare_expansion(&self, job: &Job<'_>, bytes: i64) -> Result<Option<Expansion>> {
+        let (mut client, features) = job.agent.volumes.drivers.get(&job.record)?.connect().await?;
+        if !features.contains(&Feature::ExpandVolume) {
+            return Ok(None);
+        }
+        let request = requests::expand(job, &features, bytes).await?;
+        Ok(Some(Box::pin(async move {
+            within(TIMEOUT, client.node_expand_volume(request)).await.map(drop)
+        })))
     }
 
     async fn unmount(&self, agent: &Agent, record: &Record) -> Result<()> {

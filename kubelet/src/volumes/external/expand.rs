@@ -1,13 +1,11 @@
 //! Grows a volume on the node after its resizer has grown the storage, and reports that in the claim's status.
-use super::{TIMEOUT, is_final, requests};
-use crate::plugins::within;
+use super::csi::is_final;
 use crate::pod::PodExt;
 use crate::volumes::external::api;
 use crate::volumes::external::plugin::Job;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::core::v1::PersistentVolumeClaimCondition;
-use keelson_proto_node::csi::Feature;
 use keelson_volumes::{Claim, ClaimExt};
 use serde_json::{Value, json};
 use tonic::Code;
@@ -99,13 +97,11 @@ pub async fn run(job: &mut Job<'_>) -> Result<()> {
         );
         return Ok(());
     }
-    let (mut client, features) = job.agent.volumes.drivers.get(&job.record)?.connect().await?;
-    if !features.contains(&Feature::ExpandVolume) {
+    let Some(expansion) = job.record.kind.plugin().prepare_expansion(job, bytes).await? else {
         job.record.size_bytes = bytes;
         let why = format!("NodeExpand is not supported by the CSI driver {}", job.record.driver);
         return if report { Err(Error::Config(why)) } else { Ok(()) };
-    }
-    let request = requests::expand(job, &features, bytes).await?;
+    };
     if report {
         match write(job, json!({"allocatedResourceStatuses": {"storage": IN_PROGRESS}})).await {
             // Another pod of the claim was faster. The next refresh reads the claim again.
@@ -113,7 +109,7 @@ pub async fn run(job: &mut Job<'_>) -> Result<()> {
             other => other?,
         }
     }
-    if let Err(error) = within(TIMEOUT, client.node_expand_volume(request)).await {
+    if let Err(error) = expansion.await {
         if report && is_final(&error) {
             write(job, failed(&job.source.claim, &error)).await?;
         }
