@@ -125,6 +125,19 @@ run_optimized_part() {
   echo "test result: optimized. $result" | tee "$logs/part-optimized"
 }
 
+# Runs a set of upstream's end-to-end specs. The part `specs-oldest` has the conformance specs of the oldest version.
+run_specs_part() {
+  local options=(--newest --set "${1#specs-}")
+  local log=$logs/part-$1
+  local counts
+  [ "$1" != specs-oldest ] || options=()
+  phase "running the part $1"
+  packages python3
+  KUBECTL='' bench/conformance/run --keelson "$KEELSON_BIN" "${options[@]}" | tee "$log" || status=1
+  counts=$(sed -nE 's/.* ([0-9]+) Passed \| ([0-9]+) Failed.*/\1 passed; \2 failed/p' "$log")
+  echo "test result: $1. ${counts:-0 passed; 1 failed}" | tee -a "$log"
+}
+
 run_listed_part() {
   local names
   mapfile -t names < <(tests_of_part "$1")
@@ -213,6 +226,7 @@ for part in "${parts[@]}"; do
     optimized) run_optimized_part ;;
     console) run_console_part ;;
     datastore-threads) run_datastore_threads_part ;;
+    specs-*) run_specs_part "$part" ;;
     *) run_listed_part "$part" ;;
   esac
 done

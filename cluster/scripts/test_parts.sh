@@ -10,7 +10,7 @@ part_names() {
 
 # Prints each part with its description.
 describe_parts() {
-  awk -F '[][]' '/^\[/ { printf "%-18s%s\n", $2, $3 }' "$parts_file"
+  awk -F '[][]' '/^\[/ { printf "%-21s%s\n", $2, $3 }' "$parts_file"
 }
 
 # Prints the names of the tests in a part.
