@@ -86,6 +86,7 @@ nav:
           - docs/guides/autoscaling.md
           - docs/guides/quota.md
           - docs/guides/devices.md
+          - docs/guides/cpus-and-numa.md
           - docs/guides/extending.md
       - Networking:
           - docs/guides/services.md
