@@ -84,7 +84,7 @@ fn later_sources_win() {
 #[test]
 fn wrong_values_stop_the_start() {
     for (file, flags, message) in [
-        ("cpuManagerPolicy: static", "", "exclusive CPUs"),
+        ("userNamespaces: {idsPerPod: 1000}", "", "multiple of 65536"),
         ("maxPods: many", "", "maxPods: expected an integer"),
         ("maxPods: -1", "", "maxPods"),
         ("port: 70000", "", "port"),
