@@ -1,7 +1,7 @@
 //! Lists, copies and damages the files of a data directory.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,8 @@ const CONTENT_BYTES_MAX: u64 = 256 << 10;
 /// Returns every file and directory below `root`, sorted, relative to it.
 pub fn list(root: &Path) -> Vec<PathBuf> {
     let mut paths = Vec::new();
-    for entry in fs::read_dir(root).unwrap().map(Result::unwrap) {
+    let entries = unless_removed(fs::read_dir(root)).into_iter().flatten();
+    for entry in entries.filter_map(unless_removed) {
         let name = PathBuf::from(entry.file_name());
         if entry.path().is_dir() {
             paths.extend(list(&entry.path()).iter().map(|below| name.join(below)));
@@ -22,29 +23,69 @@ pub fn list(root: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Returns a file's content without the zeros at its end.
-pub fn content(path: &Path) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .unwrap()
-        .take(CONTENT_BYTES_MAX)
-        .read_to_end(&mut bytes)
-        .unwrap();
-    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
-    bytes
+/// Returns `None` for a file that a running member has just removed, and panics on any other error.
+fn unless_removed<T>(result: io::Result<T>) -> Option<T> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        other => Some(other.unwrap()),
+    }
 }
 
-/// Copies a data directory. The copy of an idle member is what killing that member would leave.
-pub fn copy(from: &Path) -> tempfile::TempDir {
-    let to = tempfile::tempdir().unwrap();
-    for path in list(from) {
-        let source = from.join(&path);
-        if source.is_dir() {
-            fs::create_dir(to.path().join(path)).unwrap();
+/// Returns a file's content without the zeros at its end.
+pub fn content(path: &Path) -> Vec<u8> {
+    read_content(path).unwrap()
+}
+
+fn read_content(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(CONTENT_BYTES_MAX).read_to_end(&mut bytes)?;
+    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
+    Ok(bytes)
+}
+
+#[derive(PartialEq)]
+enum Entry {
+    Directory,
+    File { content: Vec<u8>, length: u64 },
+}
+
+fn read_tree(root: &Path) -> io::Result<Vec<(PathBuf, Entry)>> {
+    let mut entries = Vec::new();
+    for path in list(root) {
+        let source = root.join(&path);
+        let metadata = source.metadata()?;
+        let entry = if metadata.is_dir() {
+            Entry::Directory
         } else {
-            let file = File::create(to.path().join(path)).unwrap();
-            file.write_all_at(&content(&source), 0).unwrap();
-            file.set_len(source.metadata().unwrap().len()).unwrap();
+            Entry::File {
+                content: read_content(&source)?,
+                length: metadata.len(),
+            }
+        };
+        entries.push((path, entry));
+    }
+    Ok(entries)
+}
+
+/// Copies a data directory as it is at one moment, which is what killing its member would leave.
+pub fn copy(from: &Path) -> tempfile::TempDir {
+    // Even an idle member flushes and merges tables. Two equal readings show that nothing changed in between.
+    let read_stable = |_| {
+        let first = unless_removed(read_tree(from))?;
+        unless_removed(read_tree(from)).filter(|second| *second == first)
+    };
+    let entries = (0..1000)
+        .find_map(read_stable)
+        .expect("the member keeps changing its files");
+    let to = tempfile::tempdir().unwrap();
+    for (path, entry) in entries {
+        match entry {
+            Entry::Directory => fs::create_dir(to.path().join(path)).unwrap(),
+            Entry::File { content, length } => {
+                let file = File::create(to.path().join(path)).unwrap();
+                file.write_all_at(&content, 0).unwrap();
+                file.set_len(length).unwrap();
+            }
         }
     }
     to
@@ -57,7 +98,7 @@ pub fn largest(root: &Path, part: &str) -> PathBuf {
         .filter(|path| path.to_string_lossy().contains(part));
     matches
         .map(|path| root.join(path))
-        .max_by_key(|path| path.metadata().unwrap().len())
+        .max_by_key(|path| unless_removed(path.metadata()).map(|metadata| metadata.len()))
         .unwrap()
 }
 
