@@ -16,6 +16,8 @@ const BACKLOG: i32 = 65_535;
 
 /// Sockets of the previous program that no component has asked for yet.
 static INHERITED: Mutex<Vec<OwnedFd>> = Mutex::new(Vec::new());
+/// Duplicates of all inherited sockets. Their ports stay bound for a rollback, so a component's second attempt needs these.
+static SPARES: Mutex<Vec<OwnedFd>> = Mutex::new(Vec::new());
 /// Sockets that components own, or owned once.
 static ISSUED: Mutex<Vec<(RawFd, Inode)>> = Mutex::new(Vec::new());
 
@@ -44,7 +46,16 @@ fn obtain(kind: SocketType, address: SocketAddr) -> io::Result<OwnedFd> {
         sockopt::socket_type(&*socket) == Ok(kind) && rustix::net::getsockname(&*socket) == Ok(address.into())
     };
     let inherited = INHERITED.lock().extract_if(.., fits).next();
-    let socket = inherited.map_or_else(|| bind(kind, address), Ok)?;
+    let spare = || {
+        SPARES
+            .lock()
+            .iter_mut()
+            .find_map(|socket| fits(socket).then(|| socket.try_clone()))
+    };
+    let socket = inherited
+        .map(Ok)
+        .or_else(spare)
+        .unwrap_or_else(|| bind(kind, address))?;
     let mut issued = ISSUED.lock();
     issued.retain(is_open);
     issued.push((socket.as_raw_fd(), inode(socket.as_raw_fd())?));
@@ -85,11 +96,36 @@ pub fn keep_open() -> io::Result<Vec<OwnedFd>> {
 }
 
 /// Offers a socket of the previous program to [`tcp`] and [`udp`].
-pub fn inherit(socket: OwnedFd) {
-    INHERITED.lock().push(socket);
+pub fn inherit(socket: &OwnedFd) -> io::Result<()> {
+    SPARES.lock().push(socket.try_clone()?);
+    INHERITED.lock().push(socket.try_clone()?);
+    Ok(())
+}
+
+/// Ends the time in which an inherited socket can be obtained more than once.
+pub fn close_spares() {
+    SPARES.lock().clear();
 }
 
 /// Closes the inherited sockets that this program does not use.
 pub fn close_unclaimed() {
     INHERITED.lock().clear();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_attempt_gets_the_socket_that_is_kept_for_a_rollback() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let kept_for_rollback = listener.into();
+        inherit(&kept_for_rollback).unwrap();
+        for _ in 0..2 {
+            assert_eq!(tcp(address).unwrap().local_addr().unwrap(), address);
+        }
+        close_spares();
+        assert_eq!(tcp(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
 }

@@ -102,6 +102,7 @@ impl Handover {
 
     /// Reports to `keelson upgrade` that the process is ready, and whether it has rolled back.
     pub fn finish(mut self) {
+        listeners::close_spares();
         let failure = self.failure.take();
         let outcome = if self.is_restart {
             "the new settings failed, and the previous ones apply again"
@@ -136,10 +137,7 @@ pub fn receive() -> Result<()> {
     let take = || -> io::Result<Handover> {
         let handover = serde_json::from_str::<Handover<RawFd>>(&text)?.map(own)?;
         // The components get duplicates, so the sockets are still open if this start fails.
-        handover
-            .sockets
-            .iter()
-            .try_for_each(|socket| socket.try_clone().map(listeners::inherit))?;
+        handover.sockets.iter().try_for_each(listeners::inherit)?;
         // After a rollback, the process is named after the file descriptor of its binary.
         rustix::thread::set_name(c"keelson")?;
         Ok(handover)
