@@ -1,6 +1,7 @@
 //! How the controllers reach the API server, and as whom.
 
 use super::accounts::Account;
+use super::unknown_fields::KeepUnknownFields;
 use crate::throttle::Throttled;
 use crate::{client_config, host_label};
 use clap::{ArgAction, Args};
@@ -63,7 +64,7 @@ impl ConnectionArgs {
                 let burst = f64::from(self.kube_api_burst) * burst;
                 transport = Arc::new(Throttled::new(transport, self.kube_api_qps * rate, burst));
             }
-            client(transport)
+            client(Arc::new(KeepUnknownFields(transport)))
         })
     }
 }

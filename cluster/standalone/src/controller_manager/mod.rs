@@ -9,6 +9,7 @@ mod selection;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod unknown_fields;
 mod unsupported_flags;
 
 use super::election::ElectionArgs;
