@@ -97,7 +97,8 @@ pub struct Options {
     /// Pod directories live under `<root_dir>/pods`.
     pub root_dir: PathBuf,
     pub pod_logs_dir: PathBuf,
-    /// Where sysfs is mounted. Huge pages and the state of SELinux are read from it.
+    /// Where sysfs is mounted. Huge pages and the state of SELinux are read from it, and the SELinux policy from
+    /// `etc` and `usr` beside it.
     pub sysfs: PathBuf,
     /// Gets a link to the log of each container, for log collectors.
     pub container_logs_dir: Option<PathBuf>,

@@ -274,6 +274,7 @@ fn no_stored_field_is_unknown_to_the_components() {
     /// The later fields that are safe, because components write them as JSON, patch around them, or only read them.
     const WRITTEN_AS_JSON: &[&str] = &[
         "CSIDriverSpec.preventPodSchedulingIfMissing",
+        "NodeSystemInfo.runningInUserNamespace",
         "ResourceHealth.message",
         "HorizontalPodAutoscalerCondition.observedGeneration",
     ];

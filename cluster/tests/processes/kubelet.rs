@@ -20,6 +20,8 @@ maxPods: 7";
 pub struct Machine<'a> {
     plane: &'a Plane,
     cgroup: String,
+    /// Further variables of the kubelet, as `NAME=VALUE`.
+    environment: &'static str,
     _containerd: Running,
 }
 
@@ -41,6 +43,7 @@ impl<'a> Machine<'a> {
         Machine {
             plane,
             cgroup: format!("kubelet_test_{}", containerd.0.id()),
+            environment: "",
             _containerd: containerd,
         }
     }
@@ -49,10 +52,11 @@ impl<'a> Machine<'a> {
     pub fn kubelet(&self, flags: &str) -> (Running, u16) {
         let (https, health) = (port(), port());
         let line = format!(
-            "--mount env PATH=. ./kubelet --config=kubelet.yaml
+            "--mount env PATH=. {} ./kubelet --config=kubelet.yaml
              --hostname-override=N1 --node-ip=127.0.0.1 --root-dir=root
              --cert-dir=pki --kubeconfig=kubelet.conf --bootstrap-kubeconfig=bootstrap.conf --port={https}
              --healthz-port={health} --cgroup-root=/{} --container-runtime-endpoint={} {flags}",
+            self.environment,
             self.cgroup,
             self.plane.path("containerd/sock").display()
         );
@@ -171,4 +175,53 @@ fn a_kubelet_bootstraps_and_rotates_its_certificates() {
             .status
             .success()
     );
+}
+
+#[test]
+fn a_kubelet_feeds_the_watchdog_and_queries_the_journal() {
+    let plane = Plane::ours();
+    let mut machine = Machine::new(&plane);
+    machine.act_as_administrator();
+    machine.environment = "NOTIFY_SOCKET=notify.sock WATCHDOG_USEC=1000000";
+    let systemd = std::os::unix::net::UnixDatagram::bind(plane.path("notify.sock")).unwrap();
+    systemd
+        .set_read_timeout(Some(std::time::Duration::from_secs(20)))
+        .unwrap();
+    std::fs::write(
+        plane.path("kubelet.yaml"),
+        format!("{CONFIG}\nenableSystemLogQuery: true"),
+    )
+    .unwrap();
+    std::os::unix::fs::symlink("/bin/echo", plane.path("journalctl")).unwrap();
+    let (_kubelet, port) = machine.kubelet("--emulated-version=1.37");
+    let messages = std::iter::repeat_with(|| {
+        let mut message = [0; 10];
+        systemd.recv(&mut message).unwrap();
+        message
+    });
+    assert!(messages.take(3).filter(|message| message == b"WATCHDOG=1").count() >= 2);
+    drop(systemd);
+
+    let administrator = "Authorization: Bearer admin-token";
+    let tenant = plane.bearer("tenant");
+    for (header, path, expected) in [
+        (
+            administrator,
+            "/logs/?query=web&tailLines=5&pattern=-x",
+            "--unit=web --lines=5 --grep=-x",
+        ),
+        (
+            administrator,
+            "/logs/?query=web&sinceTime=1970-01-01T00:01:00Z",
+            "--since=@60",
+        ),
+        (administrator, "/logs/?query=web*", "query must name"),
+        (administrator, "/logs/?query=web&boot=1", "boot must be between"),
+        (&tenant, "/logs/?query=web", "Forbidden"),
+        (&tenant, "/flagz", "Forbidden"),
+        (&tenant, "/statusz", "Forbidden"),
+    ] {
+        let response = String::from_utf8(plane.curl(port, path, &["-H", header]).output().unwrap().stdout).unwrap();
+        assert!(response.contains(expected), "{path}: {response}");
+    }
 }

@@ -352,10 +352,14 @@ impl Cri {
         };
         call!(self.images, remove_image, CALL_TIMEOUT, m).map(|_| ())
     }
-    pub async fn image_fs(&self) -> Result<Vec<pb::FilesystemUsage>> {
+    pub async fn image_fs(&self) -> Result<pb::ImageFsInfoResponse> {
         let m = pb::ImageFsInfoRequest {};
-        let answer: pb::ImageFsInfoResponse = call!(self.images, image_fs_info, CALL_TIMEOUT, m)?;
-        Ok(answer.image_filesystems)
+        let mut response: pb::ImageFsInfoResponse = call!(self.images, image_fs_info, CALL_TIMEOUT, m)?;
+        // containerd keeps the writable layers with the images, and does not say so.
+        if response.container_filesystems.is_empty() {
+            response.container_filesystems = response.image_filesystems.clone();
+        }
+        Ok(response)
     }
 
     /// The runtime's stream of container events; Unimplemented before containerd 1.7. The answer may come as late as the

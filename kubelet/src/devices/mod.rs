@@ -90,12 +90,12 @@ impl Devices {
 /// Opens the kubelet's two sockets. Returns the handlers for `plugins_registry`.
 pub fn start(agent: &Arc<Agent>, tasks: &TaskTracker) -> [Arc<dyn Handler>; 2] {
     let registrar = plugin::Registrar::start(agent.clone());
-    for (folder, routes) in [
+    for (directory, routes) in [
         (plugin::FOLDER, registrar.routes()),
         ("pod-resources", pod_resources::routes(agent.clone())),
     ] {
         socket::start(
-            &agent.options.root_dir.join(folder),
+            &agent.options.root_dir.join(directory),
             "kubelet.sock",
             routes,
             tasks,

@@ -1,6 +1,7 @@
 //! Evicts pods when the node runs out of memory, disk or process ids, and when a pod exceeds its storage limits.
 //!
 //! Without pressure and without such limits a round reads a few small files and does not call the runtime.
+mod disk_layout;
 mod monitor;
 pub mod settings;
 mod victims;
@@ -13,13 +14,13 @@ use crate::node::machine::Disk;
 use crate::pod::PodExt;
 use crate::pod::resources::is_critical;
 use crate::pod_worker::{Cause, Ending};
-use crate::stats::{self, Detail, host};
+use crate::stats::{self, Detail, RuntimeDisks, host};
+use disk_layout::DiskLayout;
 use k8s_openapi::api::core::v1::Pod;
 use monitor::{Breach, Monitor, Observation};
 use settings::Signal;
 use std::collections::HashSet;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,7 +31,7 @@ const CLEANUP_SECONDS_MAX: u64 = 30;
 struct Manager {
     agent: Arc<Agent>,
     monitor: Monitor,
-    image_mount: Option<PathBuf>,
+    runtime_disks: Option<RuntimeDisks>,
     /// The uids of evicted pods that have not ended yet. One that hangs must not shield the next.
     evicted: HashSet<String>,
 }
@@ -41,7 +42,7 @@ pub async fn run(agent: Arc<Agent>) {
     let mut manager = Manager {
         agent: agent.clone(),
         monitor: Monitor::new(settings),
-        image_mount: None,
+        runtime_disks: None,
         evicted: HashSet::new(),
     };
     loop {
@@ -58,7 +59,7 @@ impl Manager {
     /// Returns whether a pod was evicted.
     async fn round(&mut self) -> Result<bool> {
         let agent = self.agent.clone();
-        self.image_mount = agent.stats.image_mount(&agent.cri).await.map(Path::to_owned);
+        self.runtime_disks = agent.stats.runtime_disks(&agent.cri).await.cloned();
         self.evicted.retain(|uid| agent.admission.holds(uid));
         let breach = self.check();
         if self.enforce_limits().await? {
@@ -72,10 +73,8 @@ impl Manager {
             "EvictionThresholdMet",
             format!("Attempting to reclaim {}", victims::resource(signal)),
         );
-        let holds_images = matches!(signal, Signal::ImageFs | Signal::ImageFsInodes) || !self.has_separate_image_fs();
         if Pressure::of(signal) == Pressure::Disk
-            && holds_images
-            && let Err(error) = self.reclaim_disk().await
+            && let Err(error) = self.reclaim_disk(signal).await
         {
             tracing::warn!(%error, "remove dead containers and unused images");
         }
@@ -89,7 +88,11 @@ impl Manager {
     fn check(&mut self) -> Option<Breach> {
         let agent = &self.agent;
         let breach = self.monitor.check(Instant::now(), |signal| {
-            observe(agent, self.image_mount.as_deref(), signal)
+            observe(
+                agent,
+                self.runtime_disks.as_ref().map(|disks| disks.images.as_path()),
+                signal,
+            )
         });
         let now = self.monitor.pressures();
         let before = agent.admission.set_pressures(now.clone());
@@ -111,10 +114,8 @@ impl Manager {
         breach
     }
 
-    fn has_separate_image_fs(&self) -> bool {
-        let device = |path: &Path| path.metadata().ok().map(|meta| meta.dev());
-        let images = self.image_mount.as_deref().and_then(device);
-        images.is_some() && images != device(&self.agent.options.root_dir)
+    fn disk_layout(&self) -> DiskLayout {
+        DiskLayout::detect(&self.agent.options.root_dir, self.runtime_disks.as_ref())
     }
 
     fn candidates(&self) -> Vec<Arc<Pod>> {
@@ -133,7 +134,9 @@ impl Manager {
         all.extend(stats::pods(&self.agent, with_container_limits, Detail::WithFiles).await?);
         let mut evictions = Vec::new();
         for stats in all {
-            if let Some((signal, message)) = victims::exceeded_limit(&stats, self.has_separate_image_fs()) {
+            if let Some((signal, message)) =
+                victims::exceeded_limit(&stats, self.disk_layout() == DiskLayout::SeparateRuntime)
+            {
                 let ending = Ending {
                     cause: Cause::StorageLimit,
                     message,
@@ -145,10 +148,24 @@ impl Manager {
         Ok(!futures::future::join_all(evictions).await.is_empty())
     }
 
-    /// Frees what costs no pod. The newest container of each name stays, because restarts are planned by it.
-    async fn reclaim_disk(&self) -> Result<()> {
+    /// Frees what costs no pod, on the file system that the signal measures.
+    async fn reclaim_disk(&self, signal: Signal) -> Result<()> {
+        let layout = self.disk_layout();
+        if layout.holds_pod_files(signal) {
+            self.agent.log_archive.clear().await;
+        }
+        if layout.holds_writable_layers(signal) {
+            self.remove_dead_containers().await?;
+        }
+        if layout.holds_images(signal) {
+            self.agent.images.remove_unused(&self.agent).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the containers that have ended. The newest of each name stays, because restarts are planned by it.
+    async fn remove_dead_containers(&self) -> Result<()> {
         let agent = &self.agent;
-        agent.log_archive.clear().await;
         for pod in agent.pods.list() {
             let view = agent.cri.pod_view(pod.uid()).await?;
             for dead in view
@@ -161,7 +178,7 @@ impl Manager {
                 agent.probes.forget(&dead.id);
             }
         }
-        agent.images.remove_unused(agent).await
+        Ok(())
     }
 
     /// Evicts one pod.
@@ -173,7 +190,7 @@ impl Manager {
             Detail::WithoutFiles
         };
         let pods = stats::pods(&self.agent, self.candidates(), detail).await?;
-        let Some(victim) = victims::first(&pods, signal, self.has_separate_image_fs()) else {
+        let Some(victim) = victims::first(&pods, signal, self.disk_layout()) else {
             return Ok(false);
         };
         let grace_seconds_max = match breach.threshold.grace.is_zero() {

@@ -1,4 +1,5 @@
 //! Which pod is evicted, and with which message.
+use super::disk_layout::DiskLayout;
 use super::monitor::Breach;
 use super::settings::Signal;
 use crate::pod::PodExt;
@@ -28,11 +29,12 @@ fn quantity(amount: i64) -> String {
     Quantity::from_units(amount).to_text(Format::BinarySi)
 }
 
-fn usage(stats: &PodStats, signal: Signal, separate_image_fs: bool) -> Option<u64> {
-    let disk = match (separate_image_fs, signal) {
-        (false, _) => stats.ephemeral_storage(),
-        (true, Signal::ImageFs | Signal::ImageFsInodes) => stats.writable_layers(),
-        (true, _) => stats.files.on_disk(),
+fn usage(stats: &PodStats, signal: Signal, layout: DiskLayout) -> Option<u64> {
+    let disk = match (layout.holds_pod_files(signal), layout.holds_writable_layers(signal)) {
+        (true, true) => stats.ephemeral_storage(),
+        (false, true) => stats.writable_layers(),
+        (true, false) => stats.files.on_disk(),
+        (false, false) => Default::default(),
     };
     match signal {
         Signal::Memory | Signal::AllocatableMemory => stats.usage.map(|usage| usage.memory.working_set),
@@ -43,10 +45,10 @@ fn usage(stats: &PodStats, signal: Signal, separate_image_fs: bool) -> Option<u6
 }
 
 /// Ranks by: no figures, usage above the request, low priority, large excess. Process ids have no request.
-pub fn first(pods: &[PodStats], signal: Signal, separate_image_fs: bool) -> Option<&PodStats> {
+pub fn first(pods: &[PodStats], signal: Signal, layout: DiskLayout) -> Option<&PodStats> {
     pods.iter().min_by_key(|stats| {
         let request = pod_request(&stats.pod, resource(signal));
-        let excess = usage(stats, signal, separate_image_fs).map(|used| signed(used).saturating_sub(request));
+        let excess = usage(stats, signal, layout).map(|used| signed(used).saturating_sub(request));
         let within_request = excess.filter(|_| signal != Signal::Pids).map(|excess| excess <= 0);
         (
             within_request,
@@ -185,7 +187,7 @@ mod tests {
             ];
             let mut pods = Vec::from(all.map(pod));
             for name in expected {
-                assert_eq!(first(&pods, signal, false).unwrap().pod.name(), name);
+                assert_eq!(first(&pods, signal, DiskLayout::Single).unwrap().pod.name(), name);
                 pods.retain(|stats| stats.pod.name() != name);
             }
         }

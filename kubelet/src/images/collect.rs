@@ -21,7 +21,12 @@ impl Images {
         };
         let (old, candidates) = self.unused(agent, images).await?.into_iter().partition(is_old);
         remove(&agent.cri, old, i64::MAX).await?;
-        let Some(disk) = agent.stats.image_mount(&agent.cri).await.and_then(Disk::of) else {
+        let Some(disk) = agent
+            .stats
+            .runtime_disks(&agent.cri)
+            .await
+            .and_then(|disks| Disk::of(&disks.images))
+        else {
             return Ok(());
         };
         let to_free = excess(agent.options.image_gc, disk);

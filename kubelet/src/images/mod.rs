@@ -237,6 +237,7 @@ impl Images {
             }
             Err(e) => {
                 agent.warning(pod, name, "Failed", format!("Failed to pull image {image:?}: {e}"));
+                registry_auth::report_missing_secrets(agent, pod).await;
                 let (reason, message) = classify(image, e.to_string());
                 self.next(key, format!("{reason}: {message}"));
                 Err(PullFailure {
@@ -350,7 +351,7 @@ pub fn now_nanos() -> i64 {
 
 /// containerd does not sync what it unpacks. After a power cut, it would keep using layers with empty files.
 async fn sync_images(agent: &Agent) {
-    let filesystems = agent.cri.image_fs().await.unwrap_or_default();
+    let filesystems = agent.cri.image_fs().await.unwrap_or_default().image_filesystems;
     for path in filesystems
         .into_iter()
         .filter_map(|usage| Some(usage.fs_id?.mountpoint))

@@ -27,6 +27,11 @@ pub async fn run(agent: &Agent, overwritten: &AtomicBool) {
             overwritten.store(true, Ordering::Relaxed);
             agent.node_changed.notify_one();
         }
+        if let Err(error) = super::extended_resources::make_allocatable(agent, &node).await {
+            tracing::warn!(%error, "make the node's extended resources allocatable");
+            tokio::time::sleep(RETRY).await;
+            changed.notify_one();
+        }
         let cidrs = node
             .spec
             .as_ref()

@@ -2,7 +2,11 @@
 use crate::pod::huge_pages::Pool;
 use crate::{Options, Signal};
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+/// The inode number that the kernel gives to the user namespace of the host.
+const FIRST_USER_NAMESPACE: u64 = 0xEFFF_FFFD;
 
 /// Facts that do not change while the agent runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,6 +18,8 @@ pub struct Machine {
     pub huge_pages: Vec<Pool>,
     /// Whether SELinux is enforcing or permissive.
     pub selinux: bool,
+    /// Whether the kubelet's users are mapped to other users of the host.
+    pub is_in_user_namespace: bool,
     pub machine_id: String,
     pub system_uuid: String,
     pub boot_id: String,
@@ -97,6 +103,8 @@ impl Machine {
             swap_bytes: meminfo(&memory, "SwapTotal"),
             huge_pages: Pool::detect(&options.sysfs),
             // The classes appear when a policy is loaded.
+            is_in_user_namespace: fs::metadata("/proc/self/ns/user")
+                .is_ok_and(|namespace| namespace.ino() != FIRST_USER_NAMESPACE),
             selinux: options.sysfs.join("fs/selinux/class/file").exists(),
             disk_bytes: Disk::of(&options.root_dir).map_or(0, |d| d.total),
             machine_id,

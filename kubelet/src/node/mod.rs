@@ -1,6 +1,7 @@
 //! This machine as a Node: registered, kept Ready, its Lease renewed (upstream: pkg/kubelet/kubelet_node_status.go).
 //!
 //! Idle cost: three CRI calls every ten seconds; a write every five minutes.
+mod extended_resources;
 mod follow;
 mod lease;
 pub mod machine;
@@ -14,6 +15,7 @@ use crate::cri::RuntimeHealth;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use keelson_client::{Api, Patch, PatchParams};
+use keelson_upstream::{Gate, KubernetesVersion};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -235,6 +237,9 @@ async fn write(agent: &Agent, status: &NodeStatus) -> Result<Node> {
     if status["declaredFeatures"] == json!([]) {
         status["declaredFeatures"].take();
     }
+    let features = &agent.options.features;
+    let is_reported = features.has(Gate::KubeletInUserNamespace) && features.version() >= KubernetesVersion::V1_37;
+    status["nodeInfo"]["runningInUserNamespace"] = is_reported.then_some(agent.machine.is_in_user_namespace).into();
     let patch = Patch::Strategic(json!({ "status": status }));
     Ok(api
         .patch_status(&agent.options.node_name, &PatchParams::default(), &patch)

@@ -144,7 +144,6 @@ impl Worker {
     /// Reports what the pod asks for and starts without.
     async fn warn_about_settings(&self, pod: &Pod) {
         let agent = &self.agent;
-        crate::registry_auth::pull_secrets(agent, pod).await;
         for message in dns::config(pod, &agent.resolver(), &agent.options).1 {
             agent.warning(pod, None, "DNSConfigForming", message);
         }

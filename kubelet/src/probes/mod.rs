@@ -253,7 +253,7 @@ pub fn port(c: &Container, port: &IntOrString) -> Result<u16, String> {
             let named = c.ports.iter().flatten().find(|p| p.name.as_deref() == Some(name));
             match named.map(|p| p.container_port).or_else(|| name.parse().ok()) {
                 Some(n) => n,
-                None => return Err(format!("strconv.Atoi: parsing {name:?}: invalid syntax")),
+                None => return Err(format!("port {name:?} not found")),
             }
         }
     };

@@ -68,8 +68,8 @@ impl Login {
     }
 }
 
-/// The pod's pull secrets. Missing ones are reported.
-pub async fn pull_secrets(agent: &Agent, pod: &Pod) -> Vec<Arc<Secret>> {
+/// Returns the pod's pull secrets, and the names of those that are missing.
+async fn pull_secrets<'a>(agent: &Agent, pod: &'a Pod) -> (Vec<Arc<Secret>>, Vec<&'a str>) {
     // Charts write `- name: ""` when no secret is configured.
     let (mut found, mut missing, mut seen) = (Vec::new(), Vec::new(), BTreeSet::from([""]));
     for reference in pod.spec().image_pull_secrets.iter().flatten() {
@@ -84,10 +84,15 @@ pub async fn pull_secrets(agent: &Agent, pod: &Pod) -> Vec<Arc<Secret>> {
             }
         }
     }
+    (found, missing)
+}
+
+/// Records an Event if some of the pod's pull secrets are missing, which may explain a failed pull.
+pub async fn report_missing_secrets(agent: &Agent, pod: &Pod) {
+    let (_, missing) = pull_secrets(agent, pod).await;
     if !missing.is_empty() {
         report(agent, pod, &missing.join(", "));
     }
-    found
 }
 
 fn report(agent: &Agent, pod: &Pod, which: &str) {
@@ -99,7 +104,8 @@ fn report(agent: &Agent, pod: &Pod, which: &str) {
 /// The logins that the pod has for a repository, in the order in which to try them.
 pub async fn logins(agent: &Agent, pod: &Pod, repository: &str) -> Vec<Login> {
     let mut found = Vec::new();
-    for secret in pull_secrets(agent, pod).await {
+    let (secrets, _) = pull_secrets(agent, pod).await;
+    for secret in secrets {
         let id = ObjectId::from(&secret.metadata);
         match keyring_of(&secret) {
             Ok(keyring) => found = select(found, keyring, &Owner::Secret(id), repository),

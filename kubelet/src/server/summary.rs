@@ -21,8 +21,12 @@ pub async fn summary(agent: &Arc<Agent>, only_cpu_and_memory: bool) -> crate::Re
         Detail::WithFiles
     };
     let pods = stats::pods(agent, agent.admission.active_pods(), detail).await?;
-    let images = agent.cri.image_fs().await?.first().map(Used::from).unwrap_or_default();
-    let image_fs = agent.stats.image_mount(&agent.cri).await.and_then(Disk::of);
+    let usage = agent.cri.image_fs().await?;
+    let images = usage.image_filesystems.first().map(Used::from).unwrap_or_default();
+    let writable_layers = usage.container_filesystems.first().map(Used::from).unwrap_or_default();
+    let disks = agent.stats.runtime_disks(&agent.cri).await;
+    let image_fs = disks.and_then(|disks| Disk::of(&disks.images));
+    let container_fs = disks.and_then(|disks| Disk::of(&disks.writable_layers));
     let external = match only_cpu_and_memory {
         true => vec![Vec::new(); pods.len()],
         false => futures::future::join_all(pods.iter().map(|p| volumes::figures(agent, &p.pod))).await,
@@ -33,13 +37,14 @@ pub async fn summary(agent: &Arc<Agent>, only_cpu_and_memory: bool) -> crate::Re
             complete: !only_cpu_and_memory,
             node_fs: Disk::of(&agent.options.root_dir),
             image_fs,
+            container_fs,
         };
         let pods: Vec<Value> = pods
             .iter()
             .zip(&external)
             .filter_map(|(pod, external)| summary.pod(pod, external))
             .collect();
-        json!({"node": summary.node(images), "pods": pods})
+        json!({"node": summary.node(images, writable_layers), "pods": pods})
     };
     stats::blocking(agent, render).await
 }
@@ -50,10 +55,11 @@ struct Summary<'a> {
     complete: bool,
     node_fs: Option<Disk>,
     image_fs: Option<Disk>,
+    container_fs: Option<Disk>,
 }
 
 impl Summary<'_> {
-    fn node(&self, images: Used) -> Value {
+    fn node(&self, images: Used, writable_layers: Used) -> Value {
         let booted = std::fs::read_to_string("/proc/stat")
             .ok()
             .and_then(|stat| field(&stat, "btime"));
@@ -85,7 +91,7 @@ impl Summary<'_> {
         });
         node["fs"] = filesystem(self.node_fs, used.unwrap_or_default());
         let images = filesystem(self.image_fs, images);
-        node["runtime"] = json!({"imageFs": images, "containerFs": images});
+        node["runtime"] = json!({"imageFs": images, "containerFs": filesystem(self.container_fs, writable_layers)});
         node["network"] = network(&host::interfaces(std::process::id()));
         if let Some((used, limit)) = host::pids() {
             node["rlimit"] = json!({"time": now(), "maxpid": limit, "curproc": used});
@@ -121,7 +127,7 @@ impl Summary<'_> {
         self.add_pressure(&mut out, |resource| group.pressure(resource));
         out["name"] = container.name.as_str().into();
         if self.complete {
-            out["rootfs"] = filesystem(self.image_fs, container.writable_layer);
+            out["rootfs"] = filesystem(self.container_fs, container.writable_layer);
             out["logs"] = filesystem(self.node_fs, pod.files.logs_of(&container.name));
         }
         out

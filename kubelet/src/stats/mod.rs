@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::Pod;
 use keelson_proto::cri as pb;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -133,10 +133,17 @@ pub enum Detail {
     WithFiles,
 }
 
+/// A path on each of the runtime's file systems.
+#[derive(Clone)]
+pub struct RuntimeDisks {
+    pub images: PathBuf,
+    pub writable_layers: PathBuf,
+}
+
 /// What is kept between readings.
 #[derive(Default)]
 pub struct Stats {
-    image_mount: OnceLock<PathBuf>,
+    runtime_disks: OnceLock<RuntimeDisks>,
     /// With the time of expiry, by pod uid.
     files: Mutex<HashMap<String, (Instant, Arc<PodFiles>)>>,
     /// The last reading and the rate that it gave. The keys of a pod and its containers start with its uid.
@@ -144,13 +151,23 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// A path on the filesystem of images and writable layers. `None` while the runtime does not say.
-    pub async fn image_mount(&self, cri: &Cri) -> Option<&Path> {
-        if let Some(known) = self.image_mount.get() {
+    /// Returns where the runtime keeps its files, or `None` while it does not say.
+    pub async fn runtime_disks(&self, cri: &Cri) -> Option<&RuntimeDisks> {
+        if let Some(known) = self.runtime_disks.get() {
             return Some(known);
         }
-        let id = cri.image_fs().await.ok()?.into_iter().next()?.fs_id?;
-        Some(self.image_mount.get_or_init(|| id.mountpoint.into()))
+        let response = cri.image_fs().await.ok()?;
+        let disks = RuntimeDisks {
+            images: response.image_filesystems.into_iter().next()?.fs_id?.mountpoint.into(),
+            writable_layers: response
+                .container_filesystems
+                .into_iter()
+                .next()?
+                .fs_id?
+                .mountpoint
+                .into(),
+        };
+        Some(self.runtime_disks.get_or_init(|| disks))
     }
 
     /// Nanocores used since an earlier call with this key, or else since `started_at`.

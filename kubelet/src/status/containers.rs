@@ -24,6 +24,8 @@ pub type Messages = HashMap<String, String>;
 
 /// Of a container that the runtime has lost.
 pub const EXIT_CODE_UNKNOWN: i32 = 137;
+const LOST_WHILE_RUNNING: &str =
+    "The container could not be located when the pod was deleted.  The container used to be Running";
 
 pub struct Source<'a> {
     pub agent: &'a Agent,
@@ -86,7 +88,11 @@ impl Source<'_> {
                 if same {
                     o.last_state.clone()
                 } else {
-                    o.state.clone().filter(|s| s.terminated.is_some())
+                    match o.state.as_ref()? {
+                        state if state.terminated.is_some() => Some(state.clone()),
+                        state if state.running.is_some() => Some(ended(lost(LOST_WHILE_RUNNING))),
+                        _ => o.last_state.clone(),
+                    }
                 }
             }),
         };
@@ -144,8 +150,7 @@ impl Source<'_> {
         status.last_state = old.last_state.clone().or(status.last_state);
         let ended_before = status.last_state.as_ref().is_some_and(|l| l.terminated.is_some());
         if state.running.is_some() && !ended_before {
-            let text = "The container could not be located when the pod was deleted.  The container used to be Running";
-            status.last_state = Some(ended(lost(text)));
+            status.last_state = Some(ended(lost(LOST_WHILE_RUNNING)));
             if !self.pod.terminating() {
                 status.restart_count = status.restart_count.saturating_add(1);
             }

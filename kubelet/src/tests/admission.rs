@@ -7,7 +7,8 @@ use serde_json::json;
 async fn the_node_object_decides() {
     let node = Node::start().await;
     node.handle.wait_ready().await;
-    let change = json!({"metadata": {"labels": {"zone": "a"}}, "status": {"allocatable": {"example.com/dongle": "1"}},
+    let change = json!({"metadata": {"labels": {"zone": "a"}},
+        "status": {"capacity": {"example.com/dongle": "1"}, "allocatable": {"example.com/dongle": "1"}},
         "spec": {"taints": [{"key": "t", "effect": "NoExecute"}, {"key": "u", "effect": "NoSchedule"}]}});
     node.api.change(NODE, change);
     let cases = [

@@ -1,6 +1,6 @@
 //! Eviction under pressure and for storage limits.
-use super::{NODE, condition, in_phase, until, until_runtime};
-use crate::fixture::Node;
+use super::{NODE, condition, container, in_phase, until, until_runtime};
+use crate::fixture::{Node, State, path};
 use crate::{Amount, Signal, Threshold};
 use serde_json::json;
 use std::path::PathBuf;
@@ -119,4 +119,38 @@ async fn an_empty_dir_keeps_to_its_size_limit() {
     assert!(condition(&pod, "DisruptionTarget").is_null());
     until_runtime(&node, "it is removed", |s| s.containers.is_empty()).await;
     assert!(!file.exists());
+}
+
+#[tokio::test]
+async fn only_the_disk_under_pressure_is_cleaned() {
+    for (layers_are_with_kubelet, signal, expected) in [
+        (true, Signal::NodeFs, &["RemoveContainer"][..]),
+        (true, Signal::ImageFs, &["RemoveImage"]),
+        (false, Signal::NodeFs, &[]),
+        (false, Signal::ImageFs, &["RemoveContainer", "RemoveImage"]),
+    ] {
+        let mut node = start(Vec::new()).await;
+        node.run("web", json!({"priority": 2_000_000_000}));
+        node.runtime.running("c").await;
+        node.runtime.exit("c", 1);
+        until(&node, &path("web"), |pod| container(pod, "c")["restartCount"] == 1).await;
+        node.state().unused_images = vec!["old".into()];
+        node.state().container_disk = layers_are_with_kubelet.then(|| node.dir.path().display().to_string());
+        node.state().image_disk = Some("/dev/shm".into());
+        node.options.eviction.thresholds = hard(signal, i64::MAX);
+        node.state().calls.clear();
+        node.restart().await;
+        node.api.event("EvictionThresholdMet").await;
+
+        let removals = |state: &State| {
+            let was_called = |method: &&str| state.calls.iter().any(|call| call.method == *method);
+            Vec::from_iter(["RemoveContainer", "RemoveImage"].into_iter().filter(was_called))
+        };
+        until_runtime(&node, "the removals", |state| removals(state).len() >= expected.len()).await;
+        assert_eq!(
+            removals(&node.state()),
+            expected,
+            "{layers_are_with_kubelet} {signal:?}"
+        );
+    }
 }

@@ -19,6 +19,7 @@ mod pod_resize;
 mod resources;
 mod restart_all;
 mod restarts;
+mod selinux_mount;
 mod settings;
 mod shutdown;
 mod static_pods;

@@ -1,5 +1,5 @@
 //! What the node has, who gets it, and what becomes of a change.
-use super::{condition, container, in_phase, reported, until, when};
+use super::{NODE, condition, container, in_phase, reported, until, when};
 use crate::fixture::{Node, PODS, path, pod};
 use serde_json::{Value, json};
 
@@ -234,4 +234,31 @@ async fn a_resize_that_changes_no_cgroup_completes() {
     in_phase(&node, "p", "Running").await;
     resize(&node, wants("c", json!({"requests": {"memory": "2Mi"}})));
     reported(&node, "Pod resize completed").await;
+}
+
+#[tokio::test]
+async fn an_extended_resource_is_allocatable_while_it_is_in_the_capacity() {
+    let node = Node::start().await;
+    until(&node, NODE, |node| condition(node, "Ready")["status"] == "True").await;
+    for amount in [json!("4"), json!("2"), Value::Null] {
+        node.api
+            .change(NODE, json!({"status": {"capacity": {"example.com/dongle": amount}}}));
+        until(&node, NODE, |node| {
+            node["status"]["allocatable"]["example.com/dongle"] == amount
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn the_node_reports_whether_it_is_in_a_user_namespace() {
+    // The kernel gives the first user namespace this number.
+    let is_nested = std::fs::read_link("/proc/self/ns/user").unwrap().as_os_str() != "user:[4026531837]";
+    for (node, expected) in [
+        (Node::start_newest().await, json!(is_nested)),
+        (Node::start().await, Value::Null),
+    ] {
+        let ready = until(&node, NODE, |node| condition(node, "Ready")["status"] == "True").await;
+        assert_eq!(ready["status"]["nodeInfo"]["runningInUserNamespace"], expected);
+    }
 }

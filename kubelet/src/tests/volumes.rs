@@ -286,10 +286,7 @@ async fn a_read_only_claim_is_not_relabelled() {
 #[tokio::test]
 async fn the_failed_step_of_a_sub_path_is_named() {
     let (node, host) = (Node::start().await, tempfile::tempdir().unwrap());
-    for (name, target, step) in [
-        ("dangling", "none", "create subPath directory"),
-        ("up", "..", "prepare subPath"),
-    ] {
+    for (name, target, step) in [("dangling", "none", "prepare subPath"), ("up", "..", "prepare subPath")] {
         std::os::unix::fs::symlink(target, host.path().join(name)).unwrap();
         let mut spec = mounting_all(json!({"volumes": [{"name": name, "hostPath": {"path": host.path()}}]}));
         spec["containers"][0]["volumeMounts"][0]["subPath"] = name.into();

@@ -10,7 +10,7 @@ use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown, symlink};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown, lchown, symlink};
 use std::path::{Component, Path, PathBuf};
 
 const DATA: &str = "..data";
@@ -173,13 +173,15 @@ fn top(path: &str) -> &str {
 }
 
 fn link(dir: &Path, payload: &Payload) -> Result<()> {
-    let names: BTreeSet<&str> = payload.keys().map(|p| top(p)).collect();
-    for name in names {
+    let owners: BTreeMap<&str, Option<u32>> = payload.iter().map(|(path, entry)| (top(path), entry.uid)).collect();
+    for (name, owner) in owners {
         let at = dir.join(name);
         if fs::symlink_metadata(&at).is_ok() {
             continue;
         }
-        symlink(Path::new(DATA).join(name), &at).map_err(Error::io(format!("link {}", at.display())))?;
+        symlink(Path::new(DATA).join(name), &at)
+            .and_then(|()| lchown(&at, owner, None))
+            .map_err(Error::io(format!("link {}", at.display())))?;
     }
     Ok(())
 }

@@ -16,12 +16,19 @@ pub async fn check(source: HostPathVolumeSource) -> Result<()> {
 fn check_now(source: &HostPathVolumeSource) -> Result<()> {
     let path = Path::new(&source.path);
     let kind = source.type_.as_deref().unwrap_or_default();
-    let fail = |what: &str| Error::Config(format!("hostPath type check failed: {} is not {what}", source.path));
     let make = |what: &str| Error::io(format!("{what} {}", source.path));
     let found = fs::metadata(path).ok();
     let must_be = |is: fn(&fs::FileType) -> bool, what: &str| match &found {
         Some(found) if is(&found.file_type()) => Ok(()),
-        _ => Err(fail(what)),
+        Some(found) => Err(Error::Config(format!(
+            "hostPath type check failed: {} is not {what}, it's a {}",
+            source.path,
+            type_name(found.file_type())
+        ))),
+        None => Err(Error::Config(format!(
+            "hostPath type check failed, {0} is not {what}, unable to determine its type: path {0:?} does not exist",
+            source.path
+        ))),
     };
     match kind {
         "" => Ok(()),
@@ -42,6 +49,20 @@ fn check_now(source: &HostPathVolumeSource) -> Result<()> {
         "BlockDevice" => must_be(fs::FileType::is_block_device, "a block device"),
         other => Err(Error::Config(format!("unknown hostPath type {other:?}"))),
     }
+}
+
+fn type_name(file_type: fs::FileType) -> &'static str {
+    let names = [
+        (file_type.is_dir(), "Directory"),
+        (file_type.is_file(), "File"),
+        (file_type.is_socket(), "Socket"),
+        (file_type.is_char_device(), "CharDevice"),
+        (file_type.is_block_device(), "BlockDevice"),
+    ];
+    names
+        .into_iter()
+        .find_map(|(applies, name)| applies.then_some(name))
+        .unwrap_or("NamedPipe")
 }
 
 #[cfg(test)]

@@ -201,8 +201,8 @@ pub async fn subpath(
     let (sub, bound) = (crate::pod::paths::in_volume(sub), target.clone());
     let prepare = blocking("stat", base.to_owned(), move |base| {
         fs::metadata(base)?;
-        let step = match base.join(&sub).try_exists() {
-            Ok(false) => "create subPath directory",
+        let step = match base.join(&sub).symlink_metadata() {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => "create subPath directory",
             _ => "prepare subPath",
         };
         Ok((step, inside::bind_subpath(base, &sub, &bound)))

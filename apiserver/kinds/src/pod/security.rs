@@ -4,6 +4,7 @@ use super::super::names;
 use super::volumes::descending_path;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::tree;
+use keelson_upstream::Gate;
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -34,8 +35,12 @@ pub fn of_pod(spec: &Field, errors: &mut Errors) {
     app_armor(&sc.at("appArmorProfile"), errors);
     sc.at("supplementalGroupsPolicy")
         .one_of_if_set(&["Merge", "Strict"], errors);
-    // The other one, MountOption, belongs to a feature that is disabled.
-    sc.at("seLinuxChangePolicy").one_of_if_set(&["Recursive"], errors);
+    let policies: &[&str] = if sc.has_gate(Gate::SELinuxMount) {
+        &["MountOption", "Recursive"]
+    } else {
+        &["Recursive"]
+    };
+    sc.at("seLinuxChangePolicy").one_of_if_set(policies, errors);
 }
 
 /// `securityContext` of a container; `host_users` unless the pod has a user namespace of its own.

@@ -125,6 +125,11 @@ impl Plugins {
         }
     }
 
+    /// Returns whether a device plugin provides this resource, or has provided it.
+    pub fn advertises(&self, resource: &str) -> bool {
+        self.state.lock().resources.contains_key(resource)
+    }
+
     /// The healthy devices, whether in use or not.
     pub fn allocatable(&self) -> Vec<PluginDevices> {
         let state = &*self.state.lock();

@@ -17,6 +17,7 @@ mod nfs;
 mod plugin;
 mod programs;
 mod record;
+mod selinux;
 mod source;
 mod task;
 
@@ -162,7 +163,11 @@ pub fn request(agent: &Arc<Agent>, pod: &Arc<Pod>, volume: &Volume, ready: &mut 
     ready.groups.extend(record.group);
     let target = record.target(&agent.options.root_dir);
     // The runtime cannot label a read-only mount, and would not create the container.
-    if agent.machine.selinux && !record.read_only && record.kind.plugin().is_relabelled(&target) {
+    if agent.machine.selinux
+        && !record.read_only
+        && record.selinux_label.is_none()
+        && record.kind.plugin().is_relabelled(&target)
+    {
         ready.relabel.insert(name.clone());
     }
     let paths = if record.block {

@@ -51,6 +51,9 @@ pub struct Record {
     pub group: Option<i64>,
     /// The size up to which this node has expanded the volume.
     pub size_bytes: i64,
+    /// The SELinux label that the mount gives to all of the volume's files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selinux_label: Option<String>,
     pub phase: Phase,
 }
 

@@ -204,6 +204,7 @@ fn describe(pod: &Pod, volume: &Volume, kind: Kind, source: &Source) -> Record {
         group: bound.and_then(PersistentVolume::group),
         size_bytes: source.claim.capacity().value(),
         claim,
+        selinux_label: None,
         phase: Phase::Reserved,
     }
 }

@@ -2,7 +2,7 @@
 use super::failure::{self, Failure};
 use super::plugin::{Job, Kind, Ownership};
 use super::record::{NO_POD, Phase, Record};
-use super::{Entry, attach, csi, group, source};
+use super::{Entry, attach, csi, group, selinux, source};
 use crate::agent::Agent;
 use crate::pod::PodExt;
 use crate::volumes::blocking;
@@ -148,6 +148,8 @@ impl Task {
         let agent = &*self.agent;
         let job = source::resolve(agent, pod, volume, self.phase() > Phase::Reserved).await;
         let mut job = job.map_err(|e| Failure::unresolved(&volume.name, &e))?;
+        job.record.selinux_label = selinux::mount_label(agent, pod, &volume.name, &job.source)
+            .map_err(|error| Failure::unresolved(&volume.name, &error))?;
         let record = &job.record.clone();
         let plugin = record.kind.plugin();
         let failed = |step| move |error: Error| Failure::of(step, record, &error);
@@ -171,6 +173,14 @@ impl Task {
 
         let _lock = agent.volumes.lock(record).await;
         let others = agent.volumes.others(record);
+        if others
+            .iter()
+            .any(|other| other.phase > Phase::Reserved && other.selinux_label != record.selinux_label)
+        {
+            let reason = "it is already mounted to a different pod with a different SELinux label: give the pods one label, \
+                or set seLinuxChangePolicy: Recursive in all of them";
+            return Err(Failure::of("SetUp", record, &reason));
+        }
         if others
             .iter()
             .any(|r| r.shares_mount(record) && r.phase == Phase::Mounted)
@@ -199,8 +209,11 @@ impl Task {
 
     async fn reserve(&self, record: &Record) -> Result<()> {
         // The claim or the CSIDriver was replaced since the last attempt.
-        let outdated =
-            |old: &Record| old.id != record.id || (old.attachable != record.attachable && old.phase == Phase::Reserved);
+        let outdated = |old: &Record| {
+            old.id != record.id
+                || old.selinux_label != record.selinux_label
+                || (old.attachable != record.attachable && old.phase == Phase::Reserved)
+        };
         if let Some(old) = self.entry.record().filter(outdated) {
             self.release(old.attachable).await?;
         }

@@ -34,6 +34,11 @@ pub fn lost_effect(object: &Value, current: &Features, target: &Features) -> Opt
             "to write the status of claims, it will also need resourceclaims/driver or resourceclaims/binding",
         );
     }
+    if is_new(Gate::SELinuxMount) && object["spec"]["seLinuxMount"] == true {
+        return Some(
+            "on nodes with SELinux, pods will share one of its volumes only with equal labels or seLinuxChangePolicy: Recursive",
+        );
+    }
     let mut verbs = items(&object["rules"]).iter().flat_map(|rule| items(&rule["verbs"]));
     if current.has(Gate::ConstrainedImpersonation)
         && !target.has(Gate::ConstrainedImpersonation)
@@ -63,6 +68,7 @@ mod tests {
         let driver = json!({"resources": ["resourceclaims/driver"], "verbs": ["associated-node:update"]});
         assert!(lost_effect(&json!({"rules": [{"verbs": ["impersonate:user-info"]}]}), &new, &old).is_some());
         for (object, is_named) in [
+            (json!({"spec": {"seLinuxMount": true}}), true),
             (json!({"rules": [status]}), true),
             (json!({"rules": [status, driver]}), false),
             (

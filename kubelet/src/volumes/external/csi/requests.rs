@@ -62,11 +62,16 @@ fn access_mode(mode: &str, features: &[Feature]) -> Mode {
 fn capability(job: &Job<'_>, features: &[Feature]) -> pb::VolumeCapability {
     let group = fs_group(job.pod).filter(|_| features.contains(&Feature::VolumeMountGroup));
     let mode = access_mode(job.source.access_modes().first().map_or("", String::as_str), features);
+    let context = job
+        .record
+        .selinux_label
+        .iter()
+        .map(|label| format!("context=\"{label}\""));
     pb::VolumeCapability {
         block: job.record.block.then_some(pb::Empty {}),
         mount: (!job.record.block).then(|| pb::MountVolume {
             fs_type: text(&job.source.fields["fsType"]).to_owned(),
-            mount_flags: job.source.mount_options(),
+            mount_flags: job.source.mount_options().into_iter().chain(context).collect(),
             volume_mount_group: group.map(|g| g.to_string()).unwrap_or_default(),
         }),
         access_mode: Some(pb::AccessMode { mode: mode.into() }),
