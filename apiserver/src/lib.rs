@@ -40,6 +40,7 @@ mod server;
 mod service_resolver;
 pub mod tls;
 mod trace;
+pub use keelson_webhooks::{EgressNetwork, EgressSelector};
 pub use options::{Access, Console, Limits, Options};
 pub use server::Server;
 

@@ -31,6 +31,8 @@ pub struct Options {
     pub master_lease_ttl: Option<Duration>,
     /// inclusive
     pub node_port_range: (u16, u16),
+    /// The proxies through which other servers are reached.
+    pub egress: keelson_webhooks::EgressSelector,
     /// How kubelets' ports are called.
     pub kubelet: streaming::Options,
     /// How the servers of APIServices are called.

@@ -5,7 +5,7 @@ use crate::registry::Registry;
 use keelson_kinds::require;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::status::ApiError;
-use keelson_webhooks::{Dialer, Place, Reference, Resolver};
+use keelson_webhooks::{Dialer, EgressSelector, Place, Reference, Resolver};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
 
@@ -15,13 +15,14 @@ struct Services {
 }
 
 /// `to_endpoints`: calls go to the endpoints of a Service instead of its cluster IP.
-pub fn dialer(registry: &Arc<Registry>, to_endpoints: bool) -> Dialer {
+pub fn dialer(registry: &Arc<Registry>, to_endpoints: bool, egress: &EgressSelector) -> Dialer {
     let resolver = Arc::new(Services {
         registry: Arc::downgrade(registry),
         to_endpoints,
     });
     Dialer {
         resolver,
+        egress: egress.clone(),
         metrics: registry.metrics.clone(),
     }
 }

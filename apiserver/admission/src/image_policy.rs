@@ -62,7 +62,8 @@ impl ImagePolicy {
             accepted_ttl: Duration::from_secs(configured_time("allowTTL", configuration.allow_seconds, 300, 1800)?),
             refused_ttl: Duration::from_secs(configured_time("denyTTL", configuration.deny_seconds, 30, 1800)?),
         };
-        let client = ReviewClient::new(IMAGE_REVIEW, options, REVIEW_TIMEOUT_MAX)?;
+        // As upstream, this webhook is reached without an egress proxy.
+        let client = ReviewClient::new(IMAGE_REVIEW, options, REVIEW_TIMEOUT_MAX, &Default::default())?;
         Ok(ImagePolicy {
             client: client.with_first_backoff(Duration::from_millis(backoff)),
             allows_on_failure: configuration.default_allow,

@@ -1,13 +1,13 @@
 //! The rules for volumes and their claims (upstream: plugin/pkg/admission/storage).
 use super::{Operation, Plugin, Request, stored_object};
-use keelson_machinery::well_known::{DEFAULT_STORAGE_CLASS, STORAGE_CLASS};
+use keelson_machinery::well_known::STORAGE_CLASS;
 
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, set, text};
 use keelson_machinery::{meta, quantity};
 use serde_json::Value;
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 const GROUP: &str = "storage.k8s.io";
@@ -40,15 +40,7 @@ impl Plugin for DefaultClass {
         }
         let kind = keelson_kinds::require(GROUP, "v1", CLASSES)?;
         let classes = self.0.list(kind, "").await?;
-        let newest = classes
-            .iter()
-            .filter(|c| {
-                DEFAULT_STORAGE_CLASS
-                    .iter()
-                    .any(|m| meta::annotation(c, m) == Some("true"))
-            })
-            .max_by_key(|c| (text(&c["metadata"]["creationTimestamp"]), Reverse(meta::name(c))));
-        if let Some(class) = newest {
+        if let Some(class) = keelson_kinds::default_class::effective(&classes) {
             set(claim, "spec", "storageClassName", meta::name(class).into());
         }
         Ok(())

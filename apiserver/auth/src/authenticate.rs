@@ -14,6 +14,7 @@ use keelson_api_common::UserInfo;
 use keelson_api_common::reload::Reloader;
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::{ApiError, aggregate};
+use keelson_webhooks::EgressSelector;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -70,9 +71,18 @@ impl Authentication {
     }
 
     /// Adds OpenID providers and the webhook. What a configuration file says about anonymous requests takes precedence.
-    pub fn with_external(mut self, options: &Options, reloader: &Reloader) -> Result<Self, String> {
-        self.webhook = options.token_webhook.clone().map(TokenWebhook::new).transpose()?;
-        self.issuers = Issuers::start(options, &self.tokens.issuers, reloader)?;
+    pub fn with_external(
+        mut self,
+        options: &Options,
+        egress: &EgressSelector,
+        reloader: &Reloader,
+    ) -> Result<Self, String> {
+        self.webhook = options
+            .token_webhook
+            .clone()
+            .map(|webhook| TokenWebhook::new(webhook, egress))
+            .transpose()?;
+        self.issuers = Issuers::start(options, &self.tokens.issuers, egress, reloader)?;
         if let Some(anonymous) = self.issuers.as_ref().and_then(|issuers| issuers.anonymous.clone()) {
             self.anonymous = anonymous;
         }

@@ -1,5 +1,6 @@
 //! The client of a program that holds the keys of ServiceAccount tokens: `--service-account-signing-endpoint`.
 
+use crate::key_fetches::KeyFetches;
 use crate::keys::Error;
 use arc_swap::ArcSwap;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
@@ -12,12 +13,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Anybody can send a token with an unknown key. That causes at most one call in this time.
-const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const KEY_ID_BYTES_MAX: usize = 1024;
 
@@ -42,7 +40,7 @@ struct Header {
 pub struct ExternalSigner {
     client: ExternalJwtSignerClient<Channel>,
     keys: ArcSwap<KeySet>,
-    last_fetch: tokio::sync::Mutex<Instant>,
+    fetches: KeyFetches,
     /// The longest lifetime of a token that it signs.
     pub lifetime_max: Duration,
 }
@@ -62,7 +60,7 @@ impl ExternalSigner {
         let signer = Arc::new(ExternalSigner {
             client,
             keys: ArcSwap::default(),
-            last_fetch: Instant::now().into(),
+            fetches: KeyFetches::default(),
             lifetime_max: Duration::from_secs(seconds.unsigned_abs()),
         });
         signer.fetch_keys().await?;
@@ -111,19 +109,15 @@ impl ExternalSigner {
         Ok(())
     }
 
-    /// Waits for a fetch that begins after this call, and returns whether this call's own fetch succeeded.
+    /// Waits for a fetch that begins after this call, and returns whether it succeeded.
     async fn refresh(&self) -> bool {
-        let requested = Instant::now();
-        let mut last_fetch = self.last_fetch.lock().await;
-        if *last_fetch > requested {
-            return false;
-        }
-        tokio::time::sleep_until(*last_fetch + FETCH_INTERVAL_MIN).await;
-        *last_fetch = Instant::now();
-        let outcome = Box::pin(self.fetch_keys()).await;
-        outcome
-            .inspect_err(|error| tracing::warn!(%error, "fetch the keys of the token signer"))
-            .is_ok()
+        let fetch = async {
+            Box::pin(self.fetch_keys()).await.map_err(|error| {
+                tracing::warn!(%error, "fetch the keys of the token signer");
+                error.to_string()
+            })
+        };
+        self.fetches.join_or_run(fetch).await.is_ok()
     }
 
     pub(crate) fn published_keys(&self) -> Vec<jwk::Key> {

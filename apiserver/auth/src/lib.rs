@@ -13,6 +13,7 @@ pub mod default_policy;
 mod expression;
 pub mod external_signer;
 pub mod front_proxy;
+mod key_fetches;
 pub mod keys;
 pub mod modes;
 pub mod node;

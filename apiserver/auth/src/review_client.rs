@@ -1,6 +1,7 @@
 //! Posts TokenReviews, SubjectAccessReviews or ImageReviews to a webhook, and caches their status.
 use bytes::Bytes;
 use keelson_api_common::expiring::Cache;
+use keelson_webhooks::EgressSelector;
 use keelson_webhooks::client::WebhookClient;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -42,9 +43,14 @@ pub struct ReviewClient {
 }
 
 impl ReviewClient {
-    pub fn new(kind: ReviewKind, options: WebhookOptions, timeout: Duration) -> Result<Self, String> {
+    pub fn new(
+        kind: ReviewKind,
+        options: WebhookOptions,
+        timeout: Duration,
+        egress: &EgressSelector,
+    ) -> Result<Self, String> {
         Ok(ReviewClient {
-            client: WebhookClient::from_kubeconfig(&options.kubeconfig)?,
+            client: WebhookClient::from_kubeconfig(&options.kubeconfig, egress)?,
             kind,
             options,
             timeout,

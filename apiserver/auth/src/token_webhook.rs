@@ -3,6 +3,7 @@ use super::review_client::{ReviewClient, ReviewKind, TIMEOUT_MAX, WebhookOptions
 use super::reviews::user_of;
 use super::tokens::Verified;
 use keelson_machinery::tree::{strings, text};
+use keelson_webhooks::EgressSelector;
 use serde_json::json;
 
 const KIND: ReviewKind = ReviewKind {
@@ -14,8 +15,8 @@ const KIND: ReviewKind = ReviewKind {
 pub(super) struct TokenWebhook(ReviewClient);
 
 impl TokenWebhook {
-    pub fn new(options: WebhookOptions) -> Result<Self, String> {
-        ReviewClient::new(KIND, options, TIMEOUT_MAX).map(TokenWebhook)
+    pub fn new(options: WebhookOptions, egress: &EgressSelector) -> Result<Self, String> {
+        ReviewClient::new(KIND, options, TIMEOUT_MAX, egress).map(TokenWebhook)
     }
 
     /// `own` are this server's audiences. They stand in where the caller or the webhook names none.

@@ -27,6 +27,7 @@ pub mod conversion;
 pub mod crd;
 pub mod custom;
 pub mod decode;
+pub mod default_class;
 mod devices;
 pub mod diff;
 mod dispatch;

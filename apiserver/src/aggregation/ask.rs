@@ -60,7 +60,7 @@ impl Aggregation {
         let place = places.choose(&mut rand::rng());
         let (host, port) = place.ok_or_else(|| Unreachable::Nowhere("its Service was not looked at yet".into()))?;
         let config = remote.config(&self.identity, verifies).map_err(Unreachable::Unusable)?;
-        let mut route = Upstream::new(keelson_net::client::Route::new(host, *port, None));
+        let mut route = Upstream::new(keelson_net::client::Route::new(host, *port, None).with_egress(&self.egress));
         route.route.tls = Some((remote.service.host(), config));
         route.headers = identity::headers(user).map_err(|e| Unreachable::Unusable(e.to_string()))?;
         if let Ok(host) = HeaderValue::from_str(&route.authority()) {

@@ -33,6 +33,7 @@ use keelson_kinds::Kind;
 use keelson_kinds::objects::Follower;
 use keelson_kinds::stored::{self, Object};
 use keelson_machinery::status::ApiError;
+use keelson_net::client::Egress;
 use keelson_net::tls::IdentitySource;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -78,6 +79,7 @@ struct Entry {
 pub struct Aggregation {
     registry: Weak<Registry>,
     options: Options,
+    egress: Egress,
     identity: Option<IdentitySource>,
     entries: Mutex<BTreeMap<String, Entry>>,
     /// Tells the task that looks after the APIServices of what is served here.
@@ -97,12 +99,14 @@ impl Aggregation {
     pub async fn start(
         registry: &Arc<Registry>,
         options: &Options,
+        egress: Egress,
         stop: CancellationToken,
     ) -> Result<Arc<Self>, ApiError> {
         let cache = registry.cacher(kind()?)?;
         let this = Arc::new(Aggregation {
             registry: Arc::downgrade(registry),
             options: options.clone(),
+            egress,
             identity: read_identity(options).map_err(ApiError::internal)?,
             entries: Mutex::default(),
             changed: Notify::new(),

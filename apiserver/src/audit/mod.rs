@@ -22,6 +22,7 @@ use http::{HeaderName, HeaderValue, Request};
 use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_metrics::{Counter, Registry};
+use keelson_webhooks::EgressSelector;
 use keelson_webhooks::client::WebhookClient;
 use parking_lot::Mutex;
 use policy::Policy;
@@ -67,7 +68,7 @@ pub(crate) struct Audit {
 
 impl Audit {
     /// Reads the policy and opens the backends. Returns `None` if audit is off.
-    pub fn start(options: &Options, metrics: &Registry) -> Result<Option<Arc<Audit>>, String> {
+    pub fn start(options: &Options, egress: &EgressSelector, metrics: &Registry) -> Result<Option<Arc<Audit>>, String> {
         let policy = options.policy.as_deref().map(Policy::read).transpose()?;
         let has_backend = options.log.is_some() || options.webhook.is_some();
         if has_backend != policy.is_some() {
@@ -108,7 +109,7 @@ impl Audit {
             add("log", sink, log.delivery, log.is_legacy);
         }
         if let Some(webhook) = &options.webhook {
-            let client = Box::new(WebhookClient::from_kubeconfig(&webhook.kubeconfig)?);
+            let client = Box::new(WebhookClient::from_kubeconfig(&webhook.kubeconfig, egress)?);
             add(
                 "webhook",
                 Sink::Webhook(client, webhook.initial_backoff),

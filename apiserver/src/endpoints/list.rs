@@ -147,6 +147,15 @@ pub fn of_trees(
     wanted: Accept,
 ) -> Result<Response<Body>, ApiError> {
     let (head, key) = head(r, metadata, wanted);
+    if wanted.form == Form::Table && keelson_kinds::printers::rows_depend_on_each_other(r, wanted.table_version) {
+        let objects: Vec<Value> = items.into_iter().collect::<Result<_, _>>()?;
+        return tree_list::respond(
+            head,
+            key,
+            respond::rows_of(r, &objects, wanted).into_iter().map(Ok),
+            wanted.encoding,
+        );
+    }
     let items = items.into_iter().map(|object| Ok(item(r, object?, wanted)));
     tree_list::respond(head, key, items, wanted.encoding)
 }

@@ -126,7 +126,7 @@ impl Api {
             access,
             streaming,
             advertise: options.advertise.to_string(),
-            audit: Audit::start(&options.audit, &metrics.registry)?,
+            audit: Audit::start(&options.audit, &options.egress, &metrics.registry)?,
             watches: open_watches::OpenWatches::default(),
             projections: Default::default(),
             shared_encodings: Default::default(),

@@ -248,14 +248,16 @@ pub fn table(r: &Kind, items: &[Value], meta: &Value, wanted: Accept, columns: b
 
 /// The row of one object in a Table.
 pub fn row(r: &Kind, item: &Value, wanted: Accept) -> Value {
-    let items = std::slice::from_ref(item);
+    rows_of(r, std::slice::from_ref(item), wanted).pop().unwrap_or_default()
+}
+
+/// Returns the rows of several objects.
+pub fn rows_of(kind: &Kind, items: &[Value], wanted: Accept) -> Vec<Value> {
     rows(
-        printers::table(r, items, wanted.table_version).rows,
+        printers::table(kind, items, wanted.table_version).rows,
         items,
         wanted.include,
     )
-    .pop()
-    .unwrap_or_default()
 }
 
 fn rows(rows: Vec<printers::Row>, items: &[Value], include: Include) -> Vec<Value> {

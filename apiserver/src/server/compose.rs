@@ -19,6 +19,7 @@ use keelson_auth::static_tokens::StaticTokens;
 use keelson_auth::tokens::{self, Tokens};
 use keelson_kinds::objects::Caches;
 use keelson_storage::{Storage, encryption};
+use keelson_webhooks::EgressNetwork;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -73,6 +74,7 @@ pub(super) async fn compose(
         &access.identity,
         &caches,
         rbac.clone(),
+        &options.egress,
         &reloader,
     )
     .map_err(|e| failed("set up authorization")(&e))?;
@@ -88,10 +90,11 @@ pub(super) async fn compose(
         .map_err(|error| failed("set up admission")(&error))?
         .restricting_workers(objects.clone(), &caches, &plugins)
         .map_err(|e| failed("restrict workers")(&e))?;
-    let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints);
+    let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints, &options.egress);
+    let cluster_egress = options.egress.select(EgressNetwork::Cluster);
     let chain = chain.with_dynamic(&caches, &dialer, &plugins, &reloader).await;
     registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
-    let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
+    let streaming = Streaming::new(&options.kubelet, cluster_egress.clone(), objects.clone(), stop.clone())
         .map_err(|e| failed("set up the way to kubelets")(&e))?;
     if options.kubelet.serves_resource_metrics {
         use crate::resource_metrics::{GROUP, RESOURCES, VERSION};
@@ -103,7 +106,7 @@ pub(super) async fn compose(
     let mut authentication = Authentication::new(tokens.clone())
         .with_static_tokens(users)
         .with_anonymous(access.anonymous && !authorizer.has(Mode::AlwaysAllow))
-        .with_external(&access.identity, &reloader)
+        .with_external(&access.identity, &options.egress, &reloader)
         .map_err(|e| failed("set up authentication")(&e))?;
     if access.bootstrap_tokens {
         authentication = authentication.with_bootstrap_tokens(objects);
@@ -112,7 +115,7 @@ pub(super) async fn compose(
 
     let definitions = Definitions::start(&registry, dialer, stop.clone()).await;
     let definitions = definitions.map_err(|e| store_failed("load the definitions of custom resources")(&e))?;
-    let aggregation = Aggregation::start(&registry, &options.aggregation, stop.clone()).await;
+    let aggregation = Aggregation::start(&registry, &options.aggregation, cluster_egress, stop.clone()).await;
     let aggregation = aggregation.map_err(|e| store_failed("load the APIServices")(&e))?;
     Api::new(
         registry,

@@ -116,7 +116,8 @@ impl Server {
         crate::insight::start(&api, &options, &storage, &tasks, &stop)
             .await
             .map_err(|e| failed("set up the receivers of problems")(&e))?;
-        if let Some(tracing) = &options.tracing {
+        if let Some(mut tracing) = options.tracing.clone() {
+            tracing.egress = options.egress.select(crate::EgressNetwork::ControlPlane);
             let instance = [("service.instance.id", options.advertise.to_string())];
             tracing
                 .install(trace::SERVICE, &instance)

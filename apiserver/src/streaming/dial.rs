@@ -1,6 +1,7 @@
 //! One connection to a backend, HTTP/1.1, for one request.
 
-use super::tls::{Tls, Trust};
+use super::Streaming;
+use super::tls::Trust;
 use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use keelson_client::Body;
@@ -33,15 +34,20 @@ impl Backend {
         if self.trust.is_some() { "https" } else { "http" }
     }
 
-    pub fn route(&self, tls: &Tls) -> Upstream {
-        let mut route = Route::new(&self.host, self.port, self.trust.map(|trust| tls.config(trust)));
+    pub fn route(&self, streaming: &Streaming) -> Upstream {
+        let mut route = Route::new(
+            &self.host,
+            self.port,
+            self.trust.map(|trust| streaming.tls.config(trust)),
+        )
+        .with_egress(&streaming.egress);
         route.tunnel.clone_from(&self.tunnel);
         Upstream::new(route)
     }
 
     /// [`Upstream::send`] of its route.
-    pub async fn send(&self, tls: &Tls, request: Request<Body>) -> io::Result<Response<Incoming>> {
-        self.route(tls).send(request).await
+    pub async fn send(&self, streaming: &Streaming, request: Request<Body>) -> io::Result<Response<Incoming>> {
+        self.route(streaming).send(request).await
     }
 }
 

@@ -185,7 +185,7 @@ async fn read(call: &Call<'_>, backend: &Backend, path: &str) -> Result<Response
         .map_err(ApiError::internal)?;
     let url = format!("{}://{}{path}", backend.scheme(), backend.authority());
     backend
-        .send(&call.streaming.tls, request)
+        .send(call.streaming, request)
         .await
         .map_err(|e| unknown(500, format!("Get {url:?}: {e}")))
 }

@@ -41,6 +41,7 @@ use keelson_client::Body;
 use keelson_kinds::Kind;
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
+use keelson_net::client::Egress;
 use serde_json::Value;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -77,6 +78,7 @@ pub struct Streaming {
     objects: Arc<dyn Objects>,
     address_types: Vec<String>,
     tls: tls::Tls,
+    egress: Egress,
     places: Places,
     tunnels: machines::Tunnels,
     may_dial: fn(IpAddr) -> bool,
@@ -84,9 +86,15 @@ pub struct Streaming {
 
 impl Streaming {
     /// `stop` cuts what is under way.
-    pub fn new(options: &Options, objects: Arc<dyn Objects>, stop: CancellationToken) -> Result<Self, Error> {
+    pub fn new(
+        options: &Options,
+        egress: Egress,
+        objects: Arc<dyn Objects>,
+        stop: CancellationToken,
+    ) -> Result<Self, Error> {
         Ok(Streaming {
             objects,
+            egress,
             address_types: options.address_types.clone(),
             tls: tls::Tls::new(options)?,
             tunnels: machines::Tunnels::new(stop.clone()),

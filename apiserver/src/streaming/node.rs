@@ -44,7 +44,7 @@ impl Streaming {
         let backend = backend.await.map_err(|e| e.message)?;
         let request = http::Request::get(path).header(http::header::HOST, backend.authority());
         let request = request.body(empty()).map_err(|e| e.to_string())?;
-        let answer = backend.send(&self.tls, request).await.map_err(|e| e.to_string())?;
+        let answer = backend.send(self, request).await.map_err(|e| e.to_string())?;
         if !answer.status().is_success() {
             return Err(format!("the kubelet answered {}", answer.status()));
         }

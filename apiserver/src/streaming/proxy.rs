@@ -25,7 +25,7 @@ pub(super) async fn serve(
         false => format!("{rest}{query}"),
     };
     if headers::is_upgrade(request.headers()) {
-        return upgrade::pass(&backend.route(&call.streaming.tls), &path, request, lease).await;
+        return upgrade::pass(&backend.route(call.streaming), &path, request, lease).await;
     }
     if rest.is_empty() && matches!(*request.method(), Method::GET | Method::HEAD) {
         return moved(&format!("{prefix}/{query}"));
@@ -41,7 +41,7 @@ pub(super) async fn serve(
     if let Ok(v) = HeaderValue::from_str(&format!("{prefix}{rest}")) {
         h.insert(X_FORWARDED_URI, v);
     }
-    let answer = backend.send(&call.streaming.tls, request).await;
+    let answer = backend.send(call.streaming, request).await;
     let answer = answer.map_err(|e| unavailable(format!("error trying to reach service: {e}")))?;
     let (mut head, rest) = answer.into_parts();
     headers::drop_hop_by_hop(&mut head.headers);

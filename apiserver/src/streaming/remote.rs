@@ -59,7 +59,7 @@ pub(super) async fn serve(call: &Call<'_>, request: Request<Body>, lease: Lease)
         return Err(ApiError::bad_request("Upgrade request required"));
     }
     let backend = node::kubelet(call, node).await?;
-    upgrade::pass(&backend.route(&call.streaming.tls), &path, request, lease).await
+    upgrade::pass(&backend.route(call.streaming), &path, request, lease).await
 }
 
 fn pod_path(verb: &str, pod: &Value) -> String {

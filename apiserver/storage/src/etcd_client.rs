@@ -9,7 +9,7 @@ use super::Error;
 use super::etcd3::{Calls, Etcd3, WatchStream, was_not_sent};
 use futures::TryStreamExt;
 use keelson_grpc::Dialer;
-use keelson_net::client::Route;
+use keelson_net::client::{Egress, Route};
 use keelson_net::tls::{self, ClientConfig, IdentitySource};
 use keelson_proto::etcdserverpb as pb;
 use keelson_stdx::Backoff;
@@ -48,6 +48,7 @@ pub struct Options {
     pub ca: Option<PathBuf>,
     /// Our certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
+    pub egress: Egress,
 }
 
 /// [`super::Storage`] over etcd.
@@ -72,7 +73,7 @@ pub fn connect(options: &Options) -> Result<Etcd, Error> {
     let channels: Vec<Channel> = options
         .endpoints
         .iter()
-        .map(|url| channel(url, &tls).map_err(|e| bad(&e)))
+        .map(|url| channel(url, &tls, &options.egress).map_err(|e| bad(&e)))
         .collect::<Result<_, _>>()?;
     if channels.is_empty() {
         return Err(bad(&"none given"));
@@ -87,7 +88,7 @@ pub fn connect(options: &Options) -> Result<Etcd, Error> {
     }))
 }
 
-fn channel(url: &str, tls: &Arc<ClientConfig>) -> Result<Channel, String> {
+fn channel(url: &str, tls: &Arc<ClientConfig>, egress: &Egress) -> Result<Channel, String> {
     let socket = url.strip_prefix("unix://").map(PathBuf::from);
     let url = if socket.is_some() { "http://localhost" } else { url };
     let route = Route::for_url(url, Some(tls.clone())).map_err(|e| e.to_string())?;
@@ -97,7 +98,9 @@ fn channel(url: &str, tls: &Arc<ClientConfig>) -> Result<Channel, String> {
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT);
-    Ok(socket.map_or_else(|| Dialer::tcp(route), Dialer::unix).lazy(&endpoint))
+    Ok(socket
+        .map_or_else(|| Dialer::tcp(route.with_egress(egress)), Dialer::unix)
+        .lazy(&endpoint))
 }
 
 /// The members of one etcd, of which one is asked until it fails.

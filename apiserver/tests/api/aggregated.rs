@@ -8,6 +8,7 @@ use http::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use keelson_apiserver::{Options, aggregation};
 use keelson_auth::front_proxy::FrontProxy;
+use keelson_upstream::{Features, KubernetesVersion};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub const SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
@@ -16,6 +17,11 @@ const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGrou
 
 /// A cluster whose server shows a certificate of the authority `front` to others, and the authority of the other server.
 pub async fn start() -> (Cluster, rcgen::Issuer<'static, rcgen::KeyPair>) {
+    start_as(KubernetesVersion::DEFAULT).await
+}
+
+/// Starts the same cluster with a Kubernetes version.
+pub async fn start_as(version: KubernetesVersion) -> (Cluster, rcgen::Issuer<'static, rcgen::KeyPair>) {
     let dir = tempfile::tempdir().unwrap();
     let front = authority(dir.path(), "front");
     client(dir.path(), &front, "proxy", "x");
@@ -23,6 +29,7 @@ pub async fn start() -> (Cluster, rcgen::Issuer<'static, rcgen::KeyPair>) {
     let at = |name: &str| dir.path().join(name);
     let (ca, identity) = (at("front.pem"), (at("proxy.pem"), at("proxy.key")));
     let change = |o: &mut Options| {
+        o.features = Features::new(version);
         o.aggregation = aggregation::Options {
             identity: Some(identity),
             ..Default::default()

@@ -124,8 +124,18 @@ async fn issuers_of_a_file_map_claims_rotate_keys_and_reload() {
         assert_eq!(bearer(&c, &server, token).get(path).await.code, code, "{path}");
     }
 
+    let key_sets = async || {
+        let page = admin.metrics().await;
+        Vec::from_iter(
+            page.lines()
+                .filter(|line| line.contains("jwks_fetch_last_key_set_info{"))
+                .map(str::to_owned),
+        )
+    };
+    let before_rotation = key_sets().await;
     *published.lock() = P384;
     assert_eq!(ask(P384, json!({})).await["user"], jane);
+    assert!(matches!(&key_sets().await[..], [current] if *current != before_rotation[0]));
     assert_ne!(ask(P256, json!({})).await["authenticated"], true);
     file(json!([issuer(&mock, ""), issuer(&mock, "/second")]));
     reloaded(&admin, "success").await;

@@ -143,3 +143,18 @@ async fn rules_hold_as_upstream_has_them() {
     }
     assert!(wrong.is_empty(), "{}\n{}", wrong.len(), wrong.join("\n"));
 }
+
+#[tokio::test]
+async fn the_cost_of_a_rule_counts_on_short_names() {
+    let cluster = Cluster::start().await;
+    let schema = json!({"type": "object",
+        "x-kubernetes-validations": [{"rule": "self.metadata.name.contains(self.metadata.generateName)"}]});
+    let definition = json!({"metadata": {"name": "things.example.com"}, "spec": {"group": "example.com", "scope": "Cluster",
+        "names": {"plural": "things", "kind": "Thing"},
+        "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}]}});
+    let response = cluster
+        .admin()
+        .post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+        .await;
+    assert_eq!(response.code, 201, "{}", response.text());
+}

@@ -3,6 +3,7 @@ use super::harness::{Cluster, PROTOBUF};
 use super::*;
 use http::Method;
 use keelson_machinery::{codec, resources};
+use keelson_upstream::KubernetesVersion;
 
 const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
 
@@ -71,9 +72,9 @@ async fn tables_and_metadata() {
 
 #[tokio::test]
 async fn every_kind_is_listed_and_watched() {
-    let c = Cluster::start().await;
+    let c = Cluster::start_as(KubernetesVersion::NEWEST).await;
     let admin = c.admin();
-    for r in resources::served(&Default::default()).filter(|r| r.verbs.contains(&"list")) {
+    for r in resources::served(&c.options.features).filter(|r| r.verbs.contains(&"list")) {
         let root = if r.group.is_empty() {
             "/api".into()
         } else {
@@ -138,4 +139,28 @@ async fn a_review_has_no_rows() {
         .send(Method::POST, path, &headers, review.to_string().into())
         .await;
     assert_eq!(refused.code, 406);
+}
+
+#[tokio::test]
+async fn from_1_37_on_only_the_effective_default_class_is_marked() {
+    for (version, older_cell) in [
+        (KubernetesVersion::V1_36, "older (default)"),
+        (KubernetesVersion::V1_37, "older"),
+    ] {
+        let cluster = Cluster::start_as(version).await;
+        let path = "/apis/storage.k8s.io/v1/storageclasses";
+        for name in ["older", "newer"] {
+            let metadata =
+                json!({"name": name, "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
+            cluster
+                .admin()
+                .create(path, json!({"metadata": metadata, "provisioner": "example.com/disks"}))
+                .await;
+        }
+        let table = cluster.admin().get_as(path, TABLE).await.ok();
+        assert_eq!(
+            [0, 1].map(|row| &table["rows"][row]["cells"][0]),
+            ["newer (default)", older_cell]
+        );
+    }
 }

@@ -351,6 +351,7 @@ impl Cluster {
                 ca: Some(at("ca.pem")),
                 ..Default::default()
             },
+            egress: Default::default(),
             aggregation: Default::default(),
             encryption: Default::default(),
             token_file: None,

@@ -23,6 +23,7 @@ mod custom;
 mod definitions;
 mod details;
 mod dynamic_admission;
+mod egress;
 mod encryption;
 mod events;
 mod evictions;

@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::future::OptionFuture;
 use http::{Method, Request};
 use keelson_machinery::tree::items;
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -176,7 +177,17 @@ async fn judge(stock: Option<&User>, ours: &User, case: &Case) -> Option<String>
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn every_path_has_the_scope_that_it_has_in_the_stock_server() {
-    let (c, flowers) = aggregated::start().await;
+    compare_scopes(KubernetesVersion::OLDEST).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
+async fn every_path_has_the_scope_that_it_has_in_the_newest_upstream() {
+    compare_scopes(KubernetesVersion::NEWEST).await;
+}
+
+async fn compare_scopes(version: KubernetesVersion) {
+    let (c, flowers) = aggregated::start_as(version).await;
     let at = |name: &str| c.dir.path().join(name).display().to_string();
     let proxies = std::fs::read_to_string(at("front.pem")).unwrap();
     let extension = Extension::start(&flowers, "flowers.default.svc", &proxies).await;
@@ -189,7 +200,10 @@ async fn every_path_has_the_scope_that_it_has_in_the_stock_server() {
     let service = api_service(&c, extension.port);
     tokio::join!(furnish(stock, service.clone()), furnish(ours, service));
     let resources = discover(ours).await;
-    assert_eq!(resources, discover(stock).await);
+    let mut of_stock = discover(stock).await;
+    // This one belongs to a feature that is off by default.
+    of_stock.retain(|resource| resource.plural != "csinodes" || resource.subresource != "/status");
+    assert_eq!(resources, of_stock);
     let cases: Vec<Case> = resources.iter().flat_map(cases).collect();
     assert!(cases.len() > 3000, "{}", cases.len());
     let step = if crate::is_full_run() { 1 } else { COMPARISON_STEP };

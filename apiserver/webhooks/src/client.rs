@@ -1,5 +1,6 @@
 //! Calls a URL that the operator configured: the webhooks of authentication, authorization and audit, which a kubeconfig
 //! names, and the documents of OpenID providers.
+use crate::{EgressNetwork, EgressSelector};
 use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request, Response, Uri};
@@ -41,12 +42,15 @@ pub struct WebhookClient {
 
 impl WebhookClient {
     /// Takes URL, CA and credentials from a kubeconfig file.
-    pub fn from_kubeconfig(path: &Path) -> Result<Self, String> {
+    pub fn from_kubeconfig(path: &Path, egress: &EgressSelector) -> Result<Self, String> {
         let connection = Kubeconfig::read(path)
             .and_then(|file| file.connection(None))
             .map_err(|e| e.to_string());
         connection
-            .and_then(Self::new)
+            .and_then(|mut connection| {
+                connection.proxies.egress = egress.select(EgressNetwork::ControlPlane);
+                Self::new(connection)
+            })
             .map_err(|e| format!("{}: {e}", path.display()))
     }
 

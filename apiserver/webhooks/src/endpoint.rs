@@ -1,5 +1,5 @@
 //! One webhook and the open connections to it.
-use super::{Credentials, Dialer};
+use super::{Credentials, Dialer, EgressNetwork};
 use crate::Reference;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -58,6 +58,10 @@ impl Endpoint {
         connection.config.server.clone_from(&url);
         // As upstream: one connection of HTTP/2 would send all calls to one pod.
         connection.is_http1_only = true;
+        connection.proxies.egress = dialer.egress.select(match service {
+            Some(_) => EgressNetwork::Cluster,
+            None => EgressNetwork::ControlPlane,
+        });
         Endpoint {
             dialer: dialer.clone(),
             service,

@@ -7,9 +7,11 @@
 //! Invariants: no lock is held during a call, every call has a deadline, and responses are bounded in size.
 pub mod client;
 mod credentials;
+mod egress;
 mod endpoint;
 
 pub use credentials::Credentials;
+pub use egress::{EgressNetwork, EgressSelector};
 pub use endpoint::Endpoint;
 
 use keelson_machinery::tree::{items, text};
@@ -54,6 +56,7 @@ pub trait Resolver: Send + Sync {
 #[derive(Clone)]
 pub struct Dialer {
     pub resolver: Arc<dyn Resolver>,
+    pub egress: EgressSelector,
     pub metrics: keelson_metrics::Registry,
 }
 

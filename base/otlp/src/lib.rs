@@ -28,6 +28,9 @@ pub struct Config {
     pub endpoint: Option<String>,
     /// Of the traces that begin here.
     pub sampling_rate_per_million: i64,
+    /// How the collector is reached. The file does not say.
+    #[serde(skip)]
+    pub egress: keelson_net::client::Egress,
 }
 
 impl Config {
@@ -56,11 +59,14 @@ impl Config {
             .filter(|a| a.port_u16().is_some() || a.host() == address);
         let parsed =
             parsed.ok_or_else(|| format!("endpoint: Invalid value: {endpoint:?}: use HOST:PORT or unix://PATH"))?;
-        Ok(Dialer::tcp(Route::new(
-            parsed.host().trim_matches(['[', ']']),
-            parsed.port_u16().unwrap_or(DEFAULT_PORT),
-            None,
-        )))
+        Ok(Dialer::tcp(
+            Route::new(
+                parsed.host().trim_matches(['[', ']']),
+                parsed.port_u16().unwrap_or(DEFAULT_PORT),
+                None,
+            )
+            .with_egress(&self.egress),
+        ))
     }
 
     /// Turns tracing on for `service`, with a task of the current runtime. `attributes` describe the process, and may

@@ -4,7 +4,6 @@ use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
 use crate::unsupported_flags::{Flags, Row};
 
 pub const COMPATIBILITY: &str = "each kind is stored in one form, which all supported versions read";
-pub const CURVES: &str = "the key exchange groups cannot be chosen";
 pub const LOGS: &str = "the log goes unbuffered to standard error; KEELSON_LOG sets the levels of its parts";
 pub const METRICS: &str = "the set of metrics is fixed";
 const PROFILES: &str = "there are no Go profiles";
@@ -15,7 +14,6 @@ pub struct Table;
 
 impl Flags for Table {
     const ROWS: &[Row] = &[
-        ("tls-curve-preferences", false, Only(&[""], CURVES)),
         ("min-compatibility-version", false, Idle(COMPATIBILITY)),
         ("log-flush-frequency", false, Idle(LOGS)),
         ("log-json-info-buffer-size", false, Idle(LOGS)),

@@ -14,11 +14,16 @@ pub struct TlsArgs {
     /// Cipher suites for TLS 1.2 on this port, by their IANA names (default: all suites with ECDHE and AEAD)
     #[arg(long, value_name = "SUITE", value_delimiter = ',')]
     tls_cipher_suites: Vec<String>,
+    /// Key exchange groups on this port, by their IANA numbers (default: 23, 24, 25 and 29)
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    tls_curve_preferences: Vec<u16>,
 }
 
 impl TlsArgs {
     pub fn policy(&self) -> keelson_stdx::failure::Result<Policy> {
-        tls_policy(&self.tls_min_version, &self.tls_cipher_suites)
+        tls_policy(&self.tls_min_version, &self.tls_cipher_suites)?
+            .with_curves(&self.tls_curve_preferences)
+            .context(|| "--tls-curve-preferences")
     }
 }
 

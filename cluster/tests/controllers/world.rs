@@ -96,6 +96,7 @@ impl World {
         let store = kvstore::Server::start(options).await.unwrap();
         let file = |n: &str| dir.path().join(n);
         let options = apiserver::Options {
+            egress: Default::default(),
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             advertise: SocketAddr::from(([192, 0, 2, 1], 6443)),
             tls: Default::default(),

@@ -487,6 +487,11 @@ fn the_flags_of_tls_act_on_the_port_of_each_component() {
             &["--tls-max", "1.2", "--ciphers", chosen],
             &["--tls-max", "1.2", "--ciphers", other],
         ),
+        (
+            "--tls-curve-preferences=24,4588",
+            &["--curves", "P-384"],
+            &["--curves", "X25519:P-256"],
+        ),
     ]
     .into_iter()
     .enumerate()
@@ -495,7 +500,13 @@ fn the_flags_of_tls_act_on_the_port_of_each_component() {
         let [scheduler, manager] = [port(), port()];
         let _scheduler = plane.component("kube-scheduler", scheduler, flag);
         let _manager = plane.component("kube-controller-manager", manager, &format!("{flag} --controllers=ttl"));
-        let (_kubelet, kubelet) = machine.kubelet(flag);
+        // The kubelet has no flag for the curves.
+        let configuration = json!({"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
+            "tlsCurvePreferences": [24]});
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, configuration.to_string()).unwrap();
+        let with_file = format!("--config={}", file.path().display());
+        let (_kubelet, kubelet) = machine.kubelet(if flag.contains("curve") { &with_file } else { flag });
         for port in [api, scheduler, manager, kubelet] {
             let connects = |args| plane.curl(port, "/healthz", args).output().unwrap().status.success();
             wait_for(flag, || connects(taken).then_some(()));

@@ -343,6 +343,7 @@ fn start_tracing(settings: &crate::settings::TracingSettings) -> Result<(), Stri
     let config = keelson_otlp::Config {
         endpoint: Some(settings.address.clone()),
         sampling_rate_per_million: settings.samples_per_million,
+        ..Default::default()
     };
     let names = [
         ("service.name", settings.service_name.clone()),

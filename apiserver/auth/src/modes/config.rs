@@ -6,6 +6,7 @@ use crate::expression::{Expression, Variable};
 use crate::review_client::{ReviewClient, TIMEOUT_MAX, WebhookOptions};
 use keelson_api_common::config_file::{self, duration, ensure, ensure_unique};
 use keelson_machinery::names;
+use keelson_webhooks::EgressSelector;
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -61,14 +62,18 @@ struct Condition {
     expression: String,
 }
 
-pub(super) fn from_flags(modes: &[Mode], webhook: Option<&WebhookOptions>) -> Result<Vec<Link>, String> {
+pub(super) fn from_flags(
+    modes: &[Mode],
+    webhook: Option<&WebhookOptions>,
+    egress: &EgressSelector,
+) -> Result<Vec<Link>, String> {
     if modes.contains(&Mode::Webhook) != webhook.is_some() {
         return Err("the mode Webhook and --authorization-webhook-config-file need each other".into());
     }
     let link = |&mode: &Mode| {
         let options = webhook.filter(|_| mode == Mode::Webhook).cloned();
         let client = options
-            .map(|options| ReviewClient::new(KIND, options, TIMEOUT_MAX))
+            .map(|options| ReviewClient::new(KIND, options, TIMEOUT_MAX, egress))
             .transpose()?;
         let webhook = client.map(|client| Webhook {
             client,
@@ -80,7 +85,7 @@ pub(super) fn from_flags(modes: &[Mode], webhook: Option<&WebhookOptions>) -> Re
     modes.iter().map(link).collect()
 }
 
-pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Link>, String> {
+pub(super) fn parse(bytes: &[u8], egress: &EgressSelector) -> Result<Vec<Link>, String> {
     let file: File = config_file::parse(bytes, "AuthorizationConfiguration", &config_file::API_VERSIONS)?;
     ensure(
         !file.authorizers.is_empty(),
@@ -109,7 +114,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Link>, String> {
         )?;
         let webhook = entry
             .webhook
-            .map(webhook)
+            .map(|config| webhook(config, egress))
             .transpose()
             .map_err(|e| format!("{field}.webhook.{e}"))?;
         chain.push(Link { mode, webhook });
@@ -126,7 +131,7 @@ fn ttl(field: &str, text: Option<String>, is_cached: Option<bool>, default: Dura
     })
 }
 
-fn webhook(config: WebhookConfig) -> Result<Webhook, String> {
+fn webhook(config: WebhookConfig, egress: &EgressSelector) -> Result<Webhook, String> {
     let timeout = duration("timeout", &config.timeout)?;
     ensure(
         !timeout.is_zero() && timeout <= TIMEOUT_MAX,
@@ -192,7 +197,7 @@ fn webhook(config: WebhookConfig) -> Result<Webhook, String> {
             UNAUTHORIZED_TTL,
         )?,
     };
-    let client = ReviewClient::new(KIND, options, timeout).map_err(|e| format!("connectionInfo: {e}"))?;
+    let client = ReviewClient::new(KIND, options, timeout, egress).map_err(|e| format!("connectionInfo: {e}"))?;
     Ok(Webhook {
         client,
         conditions,

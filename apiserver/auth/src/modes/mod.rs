@@ -13,6 +13,7 @@ use keelson_api_common::reload::{Apply, Reloader};
 use keelson_api_common::{Attributes, UserInfo, config_file};
 use keelson_kinds::objects::Caches;
 use keelson_machinery::status::aggregate;
+use keelson_webhooks::EgressSelector;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -63,6 +64,7 @@ impl Modes {
         options: &super::Options,
         caches: &Arc<dyn Caches>,
         rbac: Rbac,
+        egress: &EgressSelector,
         reloader: &Reloader,
     ) -> Result<Arc<Self>, String> {
         let new = |chain: Vec<Link>| -> Result<_, String> {
@@ -77,18 +79,23 @@ impl Modes {
             }))
         };
         let Some(path) = &options.authorization_config else {
-            return new(config::from_flags(modes, options.authorization_webhook.as_ref())?);
+            return new(config::from_flags(
+                modes,
+                options.authorization_webhook.as_ref(),
+                egress,
+            )?);
         };
         let bytes = config_file::contents(path)?;
-        let modes = new(config::parse(&bytes).map_err(|e| format!("{}: {e}", path.display()))?)?;
+        let modes = new(config::parse(&bytes, egress).map_err(|e| format!("{}: {e}", path.display()))?)?;
+        let egress = egress.clone();
         let followed = modes.clone();
-        let apply: Apply = Box::new(move |bytes| Box::pin(std::future::ready(followed.reload(&bytes))));
+        let apply: Apply = Box::new(move |bytes| Box::pin(std::future::ready(followed.reload(&bytes, &egress))));
         reloader.follow(path.clone(), bytes, RELOADS, apply);
         Ok(modes)
     }
 
-    fn reload(&self, bytes: &[u8]) -> Result<(), String> {
-        let chain = config::parse(bytes)?;
+    fn reload(&self, bytes: &[u8], egress: &EgressSelector) -> Result<(), String> {
+        let chain = config::parse(bytes, egress)?;
         if local_modes(&chain) != local_modes(&self.chain.load()) {
             return Err("non-webhook authorizer types must not change".into());
         }

@@ -1,5 +1,7 @@
 //! The fields of an AuthenticationConfiguration. `docs/guides/identity.md` explains them.
 use keelson_api_common::config_file::{self, ensure, ensure_unique};
+use keelson_net::client::Egress;
+use keelson_webhooks::{EgressNetwork, EgressSelector};
 use serde::Deserialize;
 
 const ISSUERS_MAX: usize = 64;
@@ -150,12 +152,21 @@ impl Issuer {
             is_known,
             "audienceMatchPolicy",
             "must be MatchAny, or empty for a single audience",
-        )?;
-        ensure(
-            self.egress_selector_type.is_empty(),
-            "egressSelectorType",
-            "egress selection is not supported",
         )
+    }
+
+    /// Returns the egress through which the provider is reached.
+    pub fn egress(&self, selector: &EgressSelector) -> Result<Egress, String> {
+        let name = self.egress_selector_type.as_str();
+        let network = match name {
+            "" => return Ok(Egress::default()),
+            "cluster" => EgressNetwork::Cluster,
+            "controlplane" => EgressNetwork::ControlPlane,
+            _ => return Err("egress selector must be either controlplane or cluster".into()),
+        };
+        selector.configured(network).ok_or_else(|| {
+            format!("egress lookup for {name:?} is not configured: add it to --egress-selector-config-file")
+        })
     }
 }
 

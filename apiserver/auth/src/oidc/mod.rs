@@ -20,6 +20,7 @@ use keelson_api_common::UserInfo;
 use keelson_api_common::config_file::{self, ensure};
 use keelson_api_common::reload::{Apply, Reloader};
 use keelson_jwt::Jwt;
+use keelson_webhooks::EgressSelector;
 use key_metrics::KeyMetrics;
 use provider::Provider;
 use std::collections::HashMap;
@@ -38,6 +39,7 @@ pub(super) struct Issuers {
     current: ArcSwap<ByIssuer>,
     algorithms: Vec<String>,
     metrics: KeyMetrics,
+    egress: EgressSelector,
     /// The issuers of ServiceAccount tokens.
     reserved: Vec<String>,
     /// What the file says about requests without credentials.
@@ -46,14 +48,19 @@ pub(super) struct Issuers {
 
 impl Issuers {
     /// `None` if the options name neither a file nor an issuer. A provider that is down does not prevent the start.
-    pub fn start(options: &Options, reserved: &[String], reloader: &Reloader) -> Result<Option<Arc<Self>>, String> {
+    pub fn start(
+        options: &Options,
+        reserved: &[String],
+        egress: &EgressSelector,
+        reloader: &Reloader,
+    ) -> Result<Option<Arc<Self>>, String> {
         let Some(path) = &options.authentication_config else {
             let Some(flags) = &options.oidc else { return Ok(None) };
             let file = File {
                 jwt: vec![flags.authenticator()?],
                 anonymous: None,
             };
-            return Self::new(file, flags.signing_algs.clone(), reserved, reloader)
+            return Self::new(file, flags.signing_algs.clone(), reserved, egress, reloader)
                 .map(Some)
                 .map_err(|e| format!("--oidc-*: {e}"));
         };
@@ -65,7 +72,7 @@ impl Issuers {
                 "anonymous",
                 "--anonymous-auth cannot be set together with this field",
             )?;
-            Self::new(file, ALGORITHMS.map(str::to_owned).into(), reserved, reloader)
+            Self::new(file, ALGORITHMS.map(str::to_owned).into(), reserved, egress, reloader)
         });
         let issuers = issuers.map_err(|e| format!("{}: {e}", path.display()))?;
         let followed = issuers.clone();
@@ -74,10 +81,17 @@ impl Issuers {
         Ok(Some(issuers))
     }
 
-    fn new(file: File, algorithms: Vec<String>, reserved: &[String], reloader: &Reloader) -> Result<Arc<Self>, String> {
+    fn new(
+        file: File,
+        algorithms: Vec<String>,
+        reserved: &[String],
+        egress: &EgressSelector,
+        reloader: &Reloader,
+    ) -> Result<Arc<Self>, String> {
         let issuers = Issuers {
             current: ArcSwap::default(),
             algorithms,
+            egress: egress.clone(),
             metrics: KeyMetrics::new(&reloader.metrics),
             reserved: reserved.to_vec(),
             anonymous: file.anonymous,
@@ -111,12 +125,16 @@ impl Issuers {
                 .issuer
                 .validate(&self.reserved)
                 .map_err(|e| format!("jwt[{i}].issuer.{e}"))?;
+            let egress = config
+                .issuer
+                .egress(&self.egress)
+                .map_err(|error| format!("jwt[{i}].issuer.egressSelectorType: {error}"))?;
             let mapper = Mapper::compile(&config).map_err(|e| format!("jwt[{i}].{e}"))?;
             let provider = match self.current.load().get(&config.issuer.url) {
                 Some((known, _)) if known.issuer == config.issuer => known.clone(),
                 _ => {
                     let new = Arc::new(
-                        Provider::new(config.issuer, self.metrics.clone())
+                        Provider::new(config.issuer, egress, self.metrics.clone())
                             .map_err(|e| format!("jwt[{i}].issuer: {e}"))?,
                     );
                     added.push(new.clone());

@@ -3,26 +3,22 @@ use super::claims::string_or_list;
 use super::config::Issuer;
 use super::key_metrics::KeyMetrics;
 use super::token_endpoint::SecretMethod;
+use crate::key_fetches::KeyFetches;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use keelson_client::config::{Auth, Config, Connection, Source};
 use keelson_jwt::{Jwt, jwk};
 use keelson_machinery::tree::{items, text};
+use keelson_net::client::Egress;
 use keelson_webhooks::client::{WebhookClient, successful};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::time::Instant;
 
-/// Anybody can send a token with an unknown key. That causes at most one fetch in this time.
-const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// A key that the provider has withdrawn is trusted for this long at most, if the provider answers.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 const NOT_BEFORE_LEEWAY_SECONDS: f64 = 60.0;
-
-/// When the last fetch began, and how it ended.
-type Fetch = (Instant, Result<(), String>);
 
 pub(super) struct Provider {
     pub issuer: Issuer,
@@ -30,9 +26,10 @@ pub(super) struct Provider {
     pub discovery: ArcSwap<Value>,
     /// The method to try first for the console's client secret, once the provider has refused the other.
     pub secret_method: parking_lot::Mutex<Option<SecretMethod>>,
+    egress: Egress,
     metrics: KeyMetrics,
     keys: ArcSwap<Vec<jwk::Key>>,
-    last_fetch: tokio::sync::Mutex<Option<Fetch>>,
+    fetches: KeyFetches,
 }
 
 /// The issuer that a token claims. Google leaves out the scheme.
@@ -45,14 +42,15 @@ pub(super) fn issuer_of<'a>(jwt: &'a Jwt<'_>) -> &'a str {
 
 impl Provider {
     /// Checks the CA, and calls nobody yet.
-    pub fn new(issuer: Issuer, metrics: KeyMetrics) -> Result<Self, String> {
+    pub fn new(issuer: Issuer, egress: Egress, metrics: KeyMetrics) -> Result<Self, String> {
         let provider = Provider {
             issuer,
+            egress,
             metrics,
             discovery: ArcSwap::default(),
             secret_method: Default::default(),
             keys: ArcSwap::default(),
-            last_fetch: Default::default(),
+            fetches: KeyFetches::default(),
         };
         provider.client(&provider.issuer.url, Auth::None)?;
         Ok(provider)
@@ -79,14 +77,14 @@ impl Provider {
         }
         let pem = &self.issuer.certificate_authority;
         let ca = (!pem.is_empty()).then(|| Source::Bytes(pem.clone().into()));
-        WebhookClient::new(
-            Connection::from(Config {
-                ca,
-                auth,
-                ..Config::new(url)
-            })
-            .with_environment_proxies(),
-        )
+        let mut connection = Connection::from(Config {
+            ca,
+            auth,
+            ..Config::new(url)
+        })
+        .with_environment_proxies();
+        connection.proxies.egress = self.egress.clone();
+        WebhookClient::new(connection)
     }
 
     async fn get(&self, url: &str, auth: Auth) -> Result<Bytes, String> {
@@ -128,20 +126,13 @@ impl Provider {
 
     /// Waits for a fetch that begins after this call. After a failure the previous keys stay.
     pub async fn refresh(&self) -> Result<(), String> {
-        let asked = Instant::now();
-        let mut last = self.last_fetch.lock().await;
-        match &*last {
-            Some((began, outcome)) if *began >= asked => return outcome.clone(),
-            Some((began, _)) => tokio::time::sleep_until(*began + FETCH_INTERVAL_MIN).await,
-            None => {}
-        }
-        // Recorded first, so that a caller who hangs up does not escape the interval.
-        let (_, outcome) = last.insert((Instant::now(), Err("the provider did not answer".into())));
-        if let Ok(fetched) = tokio::time::timeout(FETCH_TIMEOUT, Box::pin(self.fetch_keys())).await {
-            *outcome = fetched;
-        }
-        self.metrics.record_fetch(&self.issuer.url, outcome.is_ok());
-        outcome.clone()
+        let fetch = async {
+            let outcome = tokio::time::timeout(FETCH_TIMEOUT, Box::pin(self.fetch_keys())).await;
+            let outcome = outcome.unwrap_or_else(|_| Err("the provider did not answer".into()));
+            self.metrics.record_fetch(&self.issuer.url, outcome.is_ok());
+            outcome
+        };
+        self.fetches.join_or_run(fetch).await
     }
 
     /// Checks algorithm, audience, times and signature of a token that names this issuer.
@@ -217,7 +208,7 @@ impl Provider {
                 ..self.issuer.clone()
             };
             // A token chose this issuer, so it gets no series.
-            Provider::new(other, KeyMetrics::new(&Default::default()))?
+            Provider::new(other, self.egress.clone(), KeyMetrics::new(&Default::default()))?
                 .verify(&jwt, algorithms)
                 .await?;
         }

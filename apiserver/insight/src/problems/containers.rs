@@ -204,9 +204,23 @@ fn is_init(case: &Case<'_>, spec: &Value) -> bool {
 
 fn cannot_start(workload: &Subject, spec: &Value, message: &Value) -> Problem {
     let what = format!("cannot start container {}: {}", text(&spec["name"]), quote(message));
-    workload.warning(
-        "ContainerCannotStart",
-        what,
-        format!("Correct its command or configuration: {}", workload.kubectl("edit")),
-    )
+    let next = if text(message).contains("not supported by the container runtime") {
+        "Upgrade the node's container runtime, or move the pod to a node with a newer one: `kubectl get nodes -o wide`"
+            .into()
+    } else {
+        format!("Correct its command or configuration: {}", workload.kubectl("edit"))
+    };
+    workload.warning("ContainerCannotStart", what, next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_runtime_is_not_blamed_on_the_pod() {
+        let message = "image volumes are not supported by the container runtime (containerd 1.6.20)".into();
+        let problem = cannot_start(&Subject::new("Pod", "default", "web"), &Value::Null, &message);
+        assert!(problem.next_step.starts_with("Upgrade the node's container runtime"));
+    }
 }

@@ -72,6 +72,11 @@ pub fn fields(kind: &Kind) -> &'static str {
     }
 }
 
+/// Returns whether a list must be printed as a whole.
+pub fn rows_depend_on_each_other(kind: &Kind, version: KubernetesVersion) -> bool {
+    version >= KubernetesVersion::V1_37 && kind.is("storage.k8s.io", "storageclasses")
+}
+
 fn table_at(kind: &Kind, objects: &[Value], version: KubernetesVersion, now: Timestamp) -> Table {
     if let Some(custom) = kind.custom() {
         return Table {
@@ -80,7 +85,10 @@ fn table_at(kind: &Kind, objects: &[Value], version: KubernetesVersion, now: Tim
         };
     }
     let (columns, row) = columns::at_version(&kind.group, &kind.plural, version);
-    let rows: Vec<Row> = objects.iter().map(|o| row(o, now)).collect();
+    let mut rows: Vec<Row> = objects.iter().map(|o| row(o, now)).collect();
+    if rows_depend_on_each_other(kind, version) {
+        storage::mark_only_the_effective_default(objects, &mut rows);
+    }
     debug_assert!(rows.iter().all(|r| r.cells.len() == columns.len()));
     Table { columns, rows }
 }

@@ -1,7 +1,8 @@
 //! Volumes, claims, classes and devices.
 use super::{Row, created_since, items, name, or, text};
+use crate::default_class;
 use jiff::Timestamp;
-use keelson_machinery::well_known::{DEFAULT_STORAGE_CLASS, STORAGE_CLASS};
+use keelson_machinery::well_known::STORAGE_CLASS;
 use serde_json::Value;
 
 /// `RWO,ROX,RWX,RWOP`, each once and in this order.
@@ -79,10 +80,18 @@ pub(super) fn claim(o: &Value, now: Timestamp) -> Row {
     ])
 }
 
+/// Removes the mark `(default)` from the rows of all classes but the one that claims get.
+pub(super) fn mark_only_the_effective_default(classes: &[Value], rows: &mut [Row]) {
+    let effective = default_class::effective(classes).map(name);
+    for (class, row) in classes.iter().zip(rows) {
+        if let Some(cell) = row.cells.first_mut().filter(|_| effective != Some(name(class))) {
+            *cell = name(class);
+        }
+    }
+}
+
 pub(super) fn class(o: &Value, now: Timestamp) -> Row {
-    let annotations = &o["metadata"]["annotations"];
-    let is_default = DEFAULT_STORAGE_CLASS.iter().any(|a| annotations[*a] == "true");
-    let shown = if is_default {
+    let shown = if default_class::is_marked(o) {
         format!("{} (default)", text(&o["metadata"]["name"])).into()
     } else {
         name(o)

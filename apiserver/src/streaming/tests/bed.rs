@@ -168,7 +168,7 @@ impl Bed {
         let objects = Arc::new(Memory::default());
         let stop = CancellationToken::new();
         let options = authority.write(dir.path(), &authority);
-        let mut streaming = Streaming::new(&options, objects.clone(), stop.clone()).unwrap();
+        let mut streaming = Streaming::new(&options, Default::default(), objects.clone(), stop.clone()).unwrap();
         streaming.may_dial = |_| true;
         let kubelet = Backend::start(Some(authority.server()), Arc::new(handler)).await;
         objects.put("", "nodes", node(kubelet.port));
@@ -185,7 +185,13 @@ impl Bed {
 
     /// The addresses that may be dialed are those of production from here on.
     pub fn strict(&mut self) {
-        let streaming = Streaming::new(&self.options, self.objects.clone(), self.stop.clone()).unwrap();
+        let streaming = Streaming::new(
+            &self.options,
+            Default::default(),
+            self.objects.clone(),
+            self.stop.clone(),
+        )
+        .unwrap();
         self.streaming = Arc::new(streaming);
     }
 

@@ -6,6 +6,7 @@ use super::{REFUSAL_BYTES_MAX, steps};
 use crate::alike;
 use crate::harness::{Answer, Cluster, TABLE, User};
 use keelson_machinery::schema::{self, Field, Kind, Shape, TypeId};
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Map, Value, json};
 use std::collections::HashSet;
 
@@ -151,10 +152,10 @@ impl Case {
 
 #[tokio::test]
 async fn work_grows_with_the_length_of_every_list_and_not_faster() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start_as(KubernetesVersion::NEWEST).await;
     let admin = cluster.admin();
     let is_all = crate::is_full_run();
-    let mut kinds = alike::kinds();
+    let mut kinds = alike::kinds_in(&cluster.options.features);
     // Pods come first: their spec is checked in more ways than a template's.
     kinds.sort_by_key(|kind| kind.object["kind"] != "Pod");
     let (mut seen, mut count, mut accepted, mut wrong) = (HashSet::new(), 0, 0, Vec::new());

@@ -16,6 +16,7 @@ use k8s_openapi::api::{apps, batch, coordination, core, discovery, networking, p
 use keelson_client::transport::full;
 use keelson_client::{DynamicObject, json};
 use keelson_machinery::{codec, meta, resources};
+use keelson_upstream::KubernetesVersion;
 use rand::prelude::*;
 use regex::Regex;
 use serde_json::{Value, json};
@@ -235,7 +236,7 @@ async fn custom_kind(pair: &Pair, users: [&User; 2]) -> (String, Value, Vec<Chan
 #[tokio::test]
 #[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn whatever_is_accepted_is_read_and_deleted() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::start_as(KubernetesVersion::NEWEST).await;
     let peer = Peer::start(&cluster).await;
     let (pair, ours) = (Pair::new(&cluster, &peer).await, cluster.admin());
     let variable = |name| std::env::var(name).ok();
@@ -245,7 +246,7 @@ async fn whatever_is_accepted_is_read_and_deleted() {
     let mut rng = StdRng::seed_from_u64(seed);
 
     let (mut subjects, mut seen) = (vec![custom_kind(&pair, [&ours, &pair.peer]).await], HashSet::new());
-    for kind in alike::kinds() {
+    for kind in alike::kinds_in(&cluster.options.features) {
         let served = kind.served();
         if seen.insert(served.id) {
             let schemas = schemas(&pair.peer, &served.api_version()).await;

@@ -5,14 +5,16 @@
 //! Invariants: a streamed request is sent again only if it never left. A connection that has failed is never picked
 //! again. Credentials in headers do not follow a redirect to another host.
 
+mod egress;
 mod lenient;
 mod pool;
 mod proxy;
 mod route;
 mod tunnel;
 
+pub use egress::Egress;
 pub use lenient::lenient_http1;
-pub use proxy::Proxies;
+pub use proxy::{Proxies, http_connect};
 pub use route::{Alpn, Io, Route, Stream, authority, http1, is_not_tls};
 pub use tunnel::Tunnel;
 

@@ -114,6 +114,7 @@ impl Pool {
         let route = Route {
             tls,
             proxy: self.proxy.clone(),
+            egress: settings.proxies.egress.clone(),
             ..Route::new(host, *port, None)
         };
         Ok(Box::pin(route.connect(alpn)).await?)

@@ -1,6 +1,6 @@
 //! HTTP and SOCKS5 proxies, and Go's rules for `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
 
-use super::{Alpn, BoxError, Origin, Route, Stream, authority, http1};
+use super::{Alpn, BoxError, BoxFuture, Egress, Origin, Route, Stream, authority, http1};
 use crate::tls;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderValue, Request, Uri, header};
@@ -19,6 +19,8 @@ pub struct Proxies {
     https: String,
     /// The value of `NO_PROXY`. `None`: loopback is no exception either.
     exceptions: Option<String>,
+    /// How the server, or the proxy for it, is reached.
+    pub egress: Egress,
 }
 
 impl std::fmt::Debug for Proxies {
@@ -39,6 +41,7 @@ impl Proxies {
             http: var("HTTP_PROXY"),
             https: var("HTTPS_PROXY"),
             exceptions: Some(var("NO_PROXY").to_lowercase()),
+            egress: Egress::default(),
         }
     }
 
@@ -48,6 +51,7 @@ impl Proxies {
             http: url.into(),
             https: url.into(),
             exceptions: None,
+            egress: Egress::default(),
         })
     }
 
@@ -137,37 +141,46 @@ impl Proxy {
         let system = || tls::client_config(&Default::default(), None, tls::trust_system());
         let tls = (self.0.scheme() == "https").then(|| target.tls.as_ref().map_or_else(system, |(_, tls)| tls.clone()));
         let host = self.0.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let route = Route::new(host, self.0.port_or_known_default().unwrap_or(1080), tls);
+        let route = Route::new(host, self.0.port_or_known_default().unwrap_or(1080), tls).with_egress(&target.egress);
         let to = authority(&target.host, target.port);
         if !self.speaks_http() {
             let dial = tower::service_fn(move |_: Uri| {
                 let route = route.clone();
-                async move { route.tcp().await.map(TokioIo::new) }
+                async move { route.dial().await.map(TokioIo::new) }
             });
             let mut socks = SocksV5::new(Uri::default(), dial);
             if let Some((user, password)) = self.login() {
                 socks = socks.with_auth(user, password);
             }
-            return Ok(Box::new(
-                socks.oneshot(format!("https://{to}").parse()?).await?.into_inner(),
-            ));
+            // The compiler cannot prove this future `Send` while its type stays visible.
+            let opening: BoxFuture<'static, _> = Box::pin(socks.oneshot(format!("https://{to}").parse()?));
+            return Ok(opening.await?.into_inner());
         }
-        let (stream, _) = route.secure(Box::new(route.tcp().await?), Alpn::Http1).await?;
+        let (stream, _) = route.secure(route.dial().await?, Alpn::Http1).await?;
         if target.tls.is_none() {
             return Ok(stream);
         }
-        let mut request = Request::connect(&to)
-            .header(header::HOST, &to)
-            .body(Empty::new().map_err(Into::into).boxed())?;
-        request
-            .headers_mut()
-            .extend(self.authorization().map(|value| (header::PROXY_AUTHORIZATION, value)));
-        let response = http1(stream).await?.send_request(request).await?;
-        if !response.status().is_success() {
-            return Err(format!("the proxy responded with {}", response.status()).into());
-        }
-        Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await?)))
+        http_connect(stream, &to, self.authorization()).await
     }
+}
+
+/// Asks the HTTP proxy at the other end of `stream` for a connection to `address`.
+pub async fn http_connect(
+    stream: Stream,
+    address: &str,
+    authorization: Option<HeaderValue>,
+) -> Result<Stream, BoxError> {
+    let mut request = Request::connect(address)
+        .header(header::HOST, address)
+        .body(Empty::new().map_err(Into::into).boxed())?;
+    request
+        .headers_mut()
+        .extend(authorization.map(|value| (header::PROXY_AUTHORIZATION, value)));
+    let response = http1(stream).await?.send_request(request).await?;
+    if !response.status().is_success() {
+        return Err(format!("the proxy responded with {}", response.status()).into());
+    }
+    Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await?)))
 }
 
 #[cfg(test)]
@@ -181,6 +194,7 @@ mod tests {
             http: String::new(),
             https: "proxy:3128".into(),
             exceptions: Some(list.into()),
+            egress: Egress::default(),
         };
         let is_direct = |url: &str| {
             proxies

@@ -48,6 +48,8 @@ pub struct Route {
     pub connect_timeout: Duration,
     /// Takes the place of TCP.
     pub tunnel: Option<super::Tunnel>,
+    /// How the connection leaves the machine, unless there is a tunnel.
+    pub egress: super::Egress,
     pub(super) proxy: Option<Proxy>,
 }
 
@@ -75,6 +77,7 @@ impl Route {
             local: None,
             connect_timeout: Duration::from_secs(30),
             tunnel: None,
+            egress: super::Egress::default(),
             proxy: None,
         }
     }
@@ -102,7 +105,7 @@ impl Route {
             }
             match &self.proxy {
                 Some(proxy) => self.secure(proxy.open(self).await?, alpn).await,
-                None => self.secure(Box::new(self.tcp().await?), alpn).await,
+                None => self.secure(self.dial().await?, alpn).await,
             }
         })
     }
@@ -148,6 +151,32 @@ impl Route {
                 Err(_) => Err(io::Error::new(ErrorKind::TimedOut, "net/http: TLS handshake timeout")),
             }
         })
+    }
+
+    /// Returns this route with another egress.
+    #[must_use]
+    pub fn with_egress(self, egress: &super::Egress) -> Route {
+        Route {
+            egress: egress.clone(),
+            ..self
+        }
+    }
+
+    /// Opens the connection through the egress, without TLS.
+    pub(super) async fn dial(&self) -> io::Result<Stream> {
+        let Some(open) = &self.egress.0 else {
+            return Ok(Box::new(self.tcp().await?));
+        };
+        let address = authority(&self.host, self.port);
+        timeout(self.connect_timeout, open(address.clone()))
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|error| {
+                io::Error::new(
+                    error.kind(),
+                    format!("dial {address} through the egress proxy: {error}"),
+                )
+            })
     }
 
     /// The TCP connection alone.

@@ -1,7 +1,9 @@
 //! Versions and cipher suites, by the names that Go gives them.
 
-use rustls::crypto::ring;
-use rustls::{ClientConfig, ConfigBuilder, ServerConfig, SupportedCipherSuite, WantsVerifier};
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::{
+    ClientConfig, ConfigBuilder, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion, WantsVerifier,
+};
 use std::sync::{Arc, LazyLock};
 
 /// Go takes these too. They have CBC, RC4 or 3DES, or lack forward secrecy.
@@ -10,6 +12,8 @@ const WEAK: &str = "ECDHE_ECDSA_WITH_AES_128_CBC_SHA ECDHE_ECDSA_WITH_AES_256_CB
     RSA_WITH_AES_256_CBC_SHA RSA_WITH_AES_128_CBC_SHA256 RSA_WITH_AES_128_GCM_SHA256 RSA_WITH_AES_256_GCM_SHA384 \
     ECDHE_ECDSA_WITH_RC4_128_SHA ECDHE_RSA_WITH_RC4_128_SHA ECDHE_RSA_WITH_3DES_EDE_CBC_SHA \
     ECDHE_ECDSA_WITH_AES_128_CBC_SHA256 ECDHE_RSA_WITH_AES_128_CBC_SHA256";
+/// Go also has these groups, which combine a curve with ML-KEM.
+const POST_QUANTUM_GROUPS: [u16; 3] = [4587, 4588, 4589];
 
 /// The versions that are built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
@@ -23,6 +27,7 @@ pub enum Version {
 pub struct Policy {
     server: ConfigBuilder<ServerConfig, WantsVerifier>,
     client: ConfigBuilder<ClientConfig, WantsVerifier>,
+    versions: Vec<&'static SupportedProtocolVersion>,
     /// Suites that were named, and are too weak to be built.
     pub left_out: Vec<String>,
 }
@@ -55,16 +60,24 @@ impl Policy {
                 .filter(|(version, _)| versions.contains(version))
                 .map(|(_, built)| *built),
         );
-        let (provider, failed) = (Arc::new(provider), |error| {
-            format!("set TLS versions and cipher suites: {error}")
-        });
+        Policy::build(provider, chosen, left_out)
+    }
+
+    fn build(
+        provider: CryptoProvider,
+        versions: Vec<&'static SupportedProtocolVersion>,
+        left_out: Vec<String>,
+    ) -> Result<Policy, String> {
+        let provider = Arc::new(provider);
+        let failed = |error| format!("set TLS versions and cipher suites: {error}");
         Ok(Policy {
             server: ServerConfig::builder_with_provider(provider.clone())
-                .with_protocol_versions(&chosen)
+                .with_protocol_versions(&versions)
                 .map_err(failed)?,
             client: ClientConfig::builder_with_provider(provider)
-                .with_protocol_versions(&chosen)
+                .with_protocol_versions(&versions)
                 .map_err(failed)?,
+            versions,
             left_out,
         })
     }
@@ -81,6 +94,31 @@ impl Policy {
             }
         };
         Policy::new(oldest..=Version::Tls13, suites)
+    }
+
+    /// Limits the key exchange to the groups with these IANA numbers, unless there are none.
+    pub fn with_curves(self, numbers: &[u16]) -> Result<Policy, String> {
+        let mut provider = CryptoProvider::clone(self.server.crypto_provider());
+        provider
+            .kx_groups
+            .retain(|group| numbers.is_empty() || numbers.contains(&group.name().into()));
+        for (index, number) in numbers.iter().enumerate() {
+            if numbers[..index].contains(number) {
+                return Err(format!("duplicate curve preference {number}"));
+            }
+            if POST_QUANTUM_GROUPS.contains(number) && !provider.kx_groups.is_empty() {
+                tracing::warn!("the curve preference {number} has no effect: post-quantum key exchange is not built");
+            } else if provider
+                .kx_groups
+                .iter()
+                .all(|group| u16::from(group.name()) != *number)
+            {
+                return Err(format!(
+                    "curve preference {number} is not supported: use 23 (P-256), 24 (P-384), 25 (P-521) or 29 (X25519)"
+                ));
+            }
+        }
+        Policy::build(provider, self.versions, self.left_out)
     }
 
     /// A sentence about [`Policy::left_out`], if there are any.

@@ -5,6 +5,7 @@ use keelson_apiserver::audit::{
     API_VERSION, Batching, Delivery, LogOptions, Mode, Options, Truncation, WebhookOptions,
 };
 use keelson_stdx::duration;
+use keelson_upstream::KubernetesVersion;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -136,15 +137,15 @@ pub struct AuditArgs {
     /// Format of the audit log
     #[arg(long, default_value = "json", value_parser = ["json", "legacy"])]
     audit_log_format: String,
-    /// Size in megabytes at which the audit log is rotated. 0 means 100
-    #[arg(long, default_value_t = 0)]
+    /// Size in megabytes at which the audit log is rotated. 0 means never, and 100 in Kubernetes 1.35
+    #[arg(long, default_value_t = 100)]
     audit_log_maxsize: u32,
-    /// Number of rotated audit logs to keep. 0 keeps all
-    #[arg(long, default_value_t = 0)]
-    audit_log_maxbackup: usize,
-    /// Number of days to keep rotated audit logs. 0 means no limit
-    #[arg(long, default_value_t = 0)]
-    audit_log_maxage: u32,
+    /// Number of rotated audit logs to keep. 0 keeps all (default: 100, and 0 in Kubernetes 1.35)
+    #[arg(long)]
+    audit_log_maxbackup: Option<usize>,
+    /// Number of days to keep rotated audit logs. 0 means no limit (default: 366, and 0 in Kubernetes 1.35)
+    #[arg(long)]
+    audit_log_maxage: Option<u32>,
     /// Compress rotated audit logs with gzip
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     audit_log_compress: bool,
@@ -161,16 +162,20 @@ pub struct AuditArgs {
 }
 
 impl AuditArgs {
-    pub fn options(self) -> Result<Options, String> {
+    pub fn options(self, version: KubernetesVersion) -> Result<Options, String> {
+        let is_1_35 = version == KubernetesVersion::V1_35;
         let (log, webhook) = (self.log.delivery()?, self.webhook.delivery()?);
         Ok(Options {
             policy: self.audit_policy_file,
             log: self.audit_log_path.map(|path| LogOptions {
                 path,
                 is_legacy: self.audit_log_format == "legacy",
-                bytes_max: u64::from(self.audit_log_maxsize) << 20,
-                backups_max: self.audit_log_maxbackup,
-                age_max: DAY * self.audit_log_maxage,
+                bytes_max: match self.audit_log_maxsize {
+                    0 if !is_1_35 => u64::MAX,
+                    megabytes => u64::from(megabytes) << 20,
+                },
+                backups_max: self.audit_log_maxbackup.unwrap_or(if is_1_35 { 0 } else { 100 }),
+                age_max: DAY * self.audit_log_maxage.unwrap_or(if is_1_35 { 0 } else { 366 }),
                 compresses: self.audit_log_compress,
                 delivery: log,
             }),

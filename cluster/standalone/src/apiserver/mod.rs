@@ -15,6 +15,7 @@ mod unsupported_flags;
 use super::flags;
 use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use clap::{ArgAction, Args};
+use keelson_apiserver::{EgressNetwork, EgressSelector};
 use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
 use keelson_stdx::duration;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -119,6 +120,9 @@ pub struct ApiserverArgs {
     /// Connect to extension API servers at the endpoints of their Services instead of at the cluster IPs
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     enable_aggregator_routing: bool,
+    /// File with an EgressSelectorConfiguration, which names the proxies for outgoing connections
+    #[arg(long, value_name = "FILE")]
+    egress_selector_config_file: Option<String>,
     /// Treat a redirect from an extension API server as an error, instead of passing it to the client
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     aggregator_reject_forwarding_redirect: bool,
@@ -179,11 +183,18 @@ impl ApiserverArgs {
         self.v
     }
 
-    fn store(&self) -> store::Options {
+    fn egress(&self) -> Result<EgressSelector> {
+        flags::file(&self.egress_selector_config_file)
+            .map_or_else(|| Ok(EgressSelector::default()), |path| EgressSelector::read(&path))
+            .map_err(|error| Failure::new(format!("--egress-selector-config-file: {error}")))
+    }
+
+    fn store(&self, egress: &EgressSelector) -> store::Options {
         match &self.data_dir {
             Some(folder) => store::Options::Own(folder.clone()),
             None => store::Options::Etcd(etcd_client::Options {
                 endpoints: self.etcd_servers.clone(),
+                egress: egress.select(EgressNetwork::Etcd),
                 ca: self.etcd_cafile.clone(),
                 identity: self.etcd_certfile.clone().zip(self.etcd_keyfile.clone()),
             }),
@@ -193,6 +204,7 @@ impl ApiserverArgs {
     /// The server's options, and the certificate that has to be renewed, if it is one of ours. `warnings` gets a line for
     /// each setting without effect.
     pub fn options(self, warnings: &mut Vec<String>) -> Result<(Options, Option<certificate::SelfSigned>)> {
+        let egress = self.egress()?;
         warnings.extend(self.unsupported.warnings);
         let version = self.kubernetes.resolve(OnRefusal::Fail, warnings)?;
         let mut features = self.gates.resolve(version, OnRefusal::Fail, warnings)?;
@@ -246,6 +258,7 @@ impl ApiserverArgs {
             service_cidrs: std::iter::once(ranges.primary).chain(ranges.secondary).collect(),
             master_lease_ttl: has_lease.then_some(MASTER_LEASE_TTL),
             node_port_range: self.service_node_port_range,
+            egress,
             kubelet,
             aggregation: aggregation::Options {
                 identity: self.proxy_client_cert_file.zip(self.proxy_client_key_file),
@@ -261,7 +274,7 @@ impl ApiserverArgs {
             insight: self.insight.options()?,
             console: self.console.options()?,
             access,
-            audit: self.audit.options().map_err(Failure::new)?,
+            audit: self.audit.options(version).map_err(Failure::new)?,
             limits: Limits {
                 reads_in_flight: self.max_requests_inflight,
                 writes_in_flight: self.max_mutating_requests_inflight,
@@ -279,7 +292,7 @@ impl ApiserverArgs {
 }
 
 pub async fn run(args: ApiserverArgs) -> Result<()> {
-    let store = args.store();
+    let store = args.store(&args.egress()?);
     let prefix = args.etcd_prefix.clone();
     let mut warnings = Vec::new();
     let (options, own) = args.options(&mut warnings)?;

@@ -215,3 +215,21 @@ fn service_ranges_are_one_of_each_family() {
         assert!(with(wrong).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn audit_logs_are_limited_by_default_from_1_36_on() {
+    for (version, expected) in [("1.35", (0, 0, 0)), ("1.36", (100, 366, u64::MAX))] {
+        let version = format!("--emulated-version={version}");
+        let flags = [
+            "--advertise-address=192.0.2.1",
+            "--audit-log-path=-",
+            "--audit-log-maxsize=0",
+            &version,
+        ];
+        let log = options(&flags).unwrap().audit.log.unwrap();
+        assert_eq!(
+            (log.backups_max, log.age_max.as_secs() / 86_400, log.bytes_max),
+            expected
+        );
+    }
+}

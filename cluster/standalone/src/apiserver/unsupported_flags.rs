@@ -1,6 +1,6 @@
 //! Flags of kube-apiserver that this server does not act on, each with the reason.
 
-use crate::common_flags::{COMPATIBILITY, CURVES, LOGS, METRICS, SOCKET};
+use crate::common_flags::{COMPATIBILITY, LOGS, METRICS, SOCKET};
 use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
 use crate::unsupported_flags::{Flags, Row};
 
@@ -40,11 +40,6 @@ const FLAGS: &[Row] = &[
         "disable-http2-serving",
         true,
         Only(&["false"], "HTTP/2 is always served"),
-    ),
-    (
-        "egress-selector-config-file",
-        false,
-        Missing("egress selection is not built"),
     ),
     (
         "enable-garbage-collector",
@@ -128,7 +123,6 @@ const FLAGS: &[Row] = &[
     ("permit-address-sharing", true, Idle(SOCKET)),
     ("permit-port-sharing", true, Only(&["false"], SOCKET)),
     ("min-compatibility-version", false, Idle(COMPATIBILITY)),
-    ("tls-curve-preferences", false, Only(&[""], CURVES)),
     ("coordinated-leadership-lease-duration", false, Idle(ELECTION)),
     ("coordinated-leadership-renew-deadline", false, Idle(ELECTION)),
     ("coordinated-leadership-retry-period", false, Idle(ELECTION)),

@@ -127,7 +127,9 @@ fn serving(c: &Configuration) -> Result<Serving> {
         tls: crate::flags::tls_policy(
             &c.get::<String>("tlsMinVersion")?,
             &c.get::<Vec<String>>("tlsCipherSuites")?,
-        )?,
+        )?
+        .with_curves(&c.get::<Vec<u16>>("tlsCurvePreferences")?)
+        .map_err(|reason| invalid("tlsCurvePreferences", reason))?,
         certificate_pending: c.get("serverTLSBootstrap")?,
         ..Serving::default()
     })

@@ -12,6 +12,7 @@ pub const MAX_REQUEST_BYTES: u64 = 3 << 20;
 const AROUND: u64 = 2;
 /// The longest time or duration, with its quotes.
 const TIME_CHARS_MAX: u64 = 32;
+const NAME_CHARS_MAX: u64 = 253;
 const DATE_CHARS: u64 = 12;
 
 impl Decl {
@@ -114,7 +115,16 @@ fn object(schema: &Schema, is_resource: bool) -> Decl {
             elements_max: MAX_REQUEST_BYTES - AROUND,
             ..Decl::new(Kind::String)
         };
-        let metadata = [("name", text()), ("generateName", text())];
+        let name = |field: &'static str, chars_max: u64| {
+            let declared = schema
+                .properties
+                .get("metadata")
+                .and_then(|metadata| metadata.properties.get(field)?.values.as_ref()?.max_length);
+            let elements_max = 4 * declared.map_or(chars_max, positive).min(chars_max);
+            (field, Decl { elements_max, ..text() })
+        };
+        // At least one character is added to a `generateName`.
+        let metadata = [name("name", NAME_CHARS_MAX), name("generateName", NAME_CHARS_MAX - 1)];
         let metadata = metadata.map(|(name, decl)| (name.to_owned(), Arc::new(decl)));
         let metadata = Decl::new(Kind::Object {
             fields: metadata.into(),
