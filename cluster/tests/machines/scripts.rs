@@ -22,6 +22,10 @@ pub fn cases() -> Vec<Case> {
         alone("operator: a stock cluster moves in and out", || {
             run("operator/run", &["import"])
         }),
+        alone(
+            "operator: a stock cluster of the newest version moves in and out",
+            || run("operator/run", &["import-newest"]),
+        ),
         alone("operator: new keys and a new program for all machines", || {
             run("operator/run", &["fleet"])
         }),

@@ -19,6 +19,7 @@ etcd() {
 }
 end() { kill -9 "$1"; wait "$1" 2>/dev/null || true; }
 old() { kubectl --kubeconfig /dev/null -s https://api.example.com:6443 --certificate-authority "$ca" --client-certificate admin.crt --client-key admin.key "$@"; }
+minor() { old get --raw /version | jq -r .minor; }
 # All but what controllers and servers write by themselves.
 objects() {
   [ -e kinds ] || old api-resources --verbs list,create -o name 2>/dev/null | grep -vE '^(events|leases|ipaddresses|endpoint)' | paste -sd , >kinds
@@ -55,6 +56,8 @@ FILE
     }
   }'
   old create token default >token
+  minor >minor
+  [ ! -e "$work/further.yaml" ] || old apply -f "$work/further.yaml"
   for file in ${MANIFESTS:+"$MANIFESTS"/*.yaml}; do
     # A namespace each, since they have quotas and policies. Some need a webhook or a definition that is not there.
     space=of-$(basename "$file" .yaml)
@@ -65,6 +68,7 @@ FILE
   grep -q dmFsdWU= before
 }
 is_as_before() {
+  minor | cmp - minor
   objects >after
   LC_ALL=C comm -23 before after | cut -c 1-300 | fails grep .
   echo "$(wc -l <before) objects are as before"

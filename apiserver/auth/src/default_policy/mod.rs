@@ -217,6 +217,12 @@ pub fn is_protected(object: &Value) -> bool {
     object["metadata"]["annotations"]["rbac.authorization.kubernetes.io/autoupdate"] == "false"
 }
 
+/// Returns the oldest supported version that has this default ClusterRole.
+pub fn first_version_with_cluster_role(name: &str) -> Option<KubernetesVersion> {
+    let is_its_heading = |line: &str| line.split_whitespace().take(2).eq(["clusterrole", name]);
+    KubernetesVersion::all().find(|version| lines(*version).any(is_its_heading))
+}
+
 /// The rules of one of the default ClusterRoles; none when there is no such role.
 pub fn cluster_role_rules(version: KubernetesVersion, name: &str) -> Vec<Rule> {
     roles(version)

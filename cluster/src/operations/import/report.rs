@@ -60,7 +60,7 @@ pub struct ImportReport {
     pub advice: BTreeMap<&'static str, BTreeSet<String>>,
     /// The pod ranges of each Node.
     pub nodes: BTreeMap<String, Vec<IpNet>>,
-    /// The newest minor version of Kubernetes that a Node reports. The control plane is at least as new.
+    /// The newest minor version of Kubernetes that a Node reports or a default role shows.
     pub kubernetes_minor: Option<u8>,
     pub node_addresses: BTreeSet<String>,
     pub role_label_value: Option<String>,
@@ -212,6 +212,11 @@ impl ImportReport {
             .collect::<Vec<_>>()
             .join("/");
         match (plural, namespace, name) {
+            // Nodes may be older than the control plane.
+            ("clusterroles", ..) if name.starts_with("system:") => {
+                let version = keelson_auth::default_policy::first_version_with_cluster_role(name);
+                self.kubernetes_minor = self.kubernetes_minor.max(version.map(|version| version.minor()));
+            }
             ("servicecidrs", _, "kubernetes") => self.service_cidrs = ranges(&spec["cidrs"]),
             ("services", "default", "kubernetes") => self.api_ips = strings(&spec["clusterIPs"]),
             ("services", "kube-system", "kube-dns") => self.dns_ips = strings(&spec["clusterIPs"]),
