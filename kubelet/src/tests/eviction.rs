@@ -124,10 +124,10 @@ async fn an_empty_dir_keeps_to_its_size_limit() {
 #[tokio::test]
 async fn only_the_disk_under_pressure_is_cleaned() {
     for (layers_are_with_kubelet, signal, expected) in [
-        (true, Signal::NodeFs, &["RemoveContainer"][..]),
-        (true, Signal::ImageFs, &["RemoveImage"]),
+        (true, Signal::NodeFs, &["container"][..]),
+        (true, Signal::ImageFs, &["image"]),
         (false, Signal::NodeFs, &[]),
-        (false, Signal::ImageFs, &["RemoveContainer", "RemoveImage"]),
+        (false, Signal::ImageFs, &["container", "image"]),
     ] {
         let mut node = start(Vec::new()).await;
         node.run("web", json!({"priority": 2_000_000_000}));
@@ -138,13 +138,13 @@ async fn only_the_disk_under_pressure_is_cleaned() {
         node.state().container_disk = layers_are_with_kubelet.then(|| node.dir.path().display().to_string());
         node.state().image_disk = Some("/dev/shm".into());
         node.options.eviction.thresholds = hard(signal, i64::MAX);
-        node.state().calls.clear();
         node.restart().await;
         node.api.event("EvictionThresholdMet").await;
 
         let removals = |state: &State| {
-            let was_called = |method: &&str| state.calls.iter().any(|call| call.method == *method);
-            Vec::from_iter(["RemoveContainer", "RemoveImage"].into_iter().filter(was_called))
+            let container = (state.containers.len() == 1).then_some("container");
+            let image = state.calls.iter().any(|call| call.method == "RemoveImage").then_some("image");
+            Vec::from_iter(container.into_iter().chain(image))
         };
         until_runtime(&node, "the removals", |state| removals(state).len() >= expected.len()).await;
         assert_eq!(
