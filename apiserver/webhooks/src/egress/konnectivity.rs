@@ -4,7 +4,6 @@ use futures::{SinkExt, StreamExt, stream};
 use keelson_net::client::{BoxError, Stream};
 use keelson_proto_konnectivity::proxy_service_client::ProxyServiceClient;
 use keelson_proto_konnectivity::{Close, Open, Packet, Step, Transfer};
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -21,7 +20,7 @@ fn packet(step: Step) -> Packet {
 }
 
 /// Opens a connection to `address`. A task relays its bytes until either side ends it.
-pub(super) async fn open(socket: PathBuf, address: String) -> io::Result<Stream> {
+pub(super) async fn open(socket: PathBuf, address: String) -> Result<Stream, BoxError> {
     let request = Packet {
         open: Some(Open {
             network: "tcp".into(),
@@ -33,18 +32,11 @@ pub(super) async fn open(socket: PathBuf, address: String) -> io::Result<Stream>
     let (mut sender, later_packets) = mpsc::channel(0);
     let mut client = ProxyServiceClient::new(keelson_grpc::unix_channel(socket));
     let response = client.proxy(stream::iter([request]).chain(later_packets)).await;
-    let mut received = response
-        .map_err(|status| io::Error::other(status.message()))?
-        .into_inner();
-    let first = received
-        .message()
-        .await
-        .map_err(|status| io::Error::other(status.message()))?;
-    let opened = first
-        .and_then(|packet| packet.opened)
-        .ok_or_else(|| io::Error::other("the proxy gave up"))?;
+    let mut received = response.map_err(|status| status.message().to_owned())?.into_inner();
+    let first = received.message().await.map_err(|status| status.message().to_owned())?;
+    let opened = first.and_then(|packet| packet.opened).ok_or("the proxy gave up")?;
     if !opened.error.is_empty() {
-        return Err(io::Error::other(opened.error));
+        return Err(opened.error.into());
     }
 
     let (callers_end, relays_end) = tokio::io::duplex(PACKET_BYTES_MAX);

@@ -1,8 +1,9 @@
 //! The EgressSelectorConfiguration, which says through which proxy the API server reaches each network.
 mod konnectivity;
 
+use futures::TryFutureExt;
 use keelson_api_common::config_file::{self, ensure};
-use keelson_net::client::{Alpn, Egress, Route, http_connect};
+use keelson_net::client::{Alpn, BoxError, Egress, Route, Stream, authority, http_connect};
 use keelson_net::tls::{self, IdentitySource};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -115,6 +116,17 @@ impl EgressSelector {
     }
 }
 
+/// Returns an egress whose errors name the proxy, which tells them from those of the server behind it.
+fn through<F>(proxy: String, open: impl Fn(String) -> F + Send + Sync + 'static) -> Egress
+where
+    F: Future<Output = Result<Stream, BoxError>> + Send + 'static,
+{
+    Egress::through(move |address| {
+        let proxy = proxy.clone();
+        open(address).map_err(move |error| io::Error::other(format!("{proxy}: {error}")))
+    })
+}
+
 impl Connection {
     fn into_egress(self) -> Result<Egress, String> {
         let socket = self
@@ -125,28 +137,28 @@ impl Connection {
         match (self.proxy_protocol.as_str(), self.transport.tcp, socket) {
             ("Direct", None, None) => Ok(Egress::default()),
             ("Direct", ..) => Err("transport: config must be absent for direct connect".into()),
-            ("GRPC", None, Some(socket)) => Ok(Egress::through(move |address| {
-                konnectivity::open(socket.clone(), address)
-            })),
+            ("GRPC", None, Some(socket)) => {
+                let proxy = format!("GRPC at {}", socket.display());
+                Ok(through(proxy, move |address| {
+                    konnectivity::open(socket.clone(), address)
+                }))
+            }
             ("GRPC", ..) => Err("transport: GRPC needs uds.udsName, and no tcp".into()),
-            ("HTTPConnect", None, Some(socket)) => Ok(Egress::through(move |address| {
-                let connecting = UnixStream::connect(socket.clone());
-                async move {
-                    http_connect(Box::new(connecting.await?), &address, None)
-                        .await
-                        .map_err(io::Error::other)
-                }
-            })),
+            ("HTTPConnect", None, Some(socket)) => {
+                let proxy = format!("HTTPConnect at {}", socket.display());
+                Ok(through(proxy, move |address| {
+                    let connecting = UnixStream::connect(socket.clone());
+                    async move { http_connect(Box::new(connecting.await?), &address, None).await }
+                }))
+            }
             ("HTTPConnect", Some(transport), None) => {
                 let route = transport
                     .into_route()
                     .map_err(|error| format!("transport.tcp: {error}"))?;
-                Ok(Egress::through(move |address| {
+                let proxy = format!("HTTPConnect at {}", authority(&route.host, route.port));
+                Ok(through(proxy, move |address| {
                     let route = route.clone();
-                    async move {
-                        let (stream, _) = route.connect(Alpn::Http1).await?;
-                        http_connect(stream, &address, None).await.map_err(io::Error::other)
-                    }
+                    async move { http_connect(route.connect(Alpn::Http1).await?.0, &address, None).await }
                 }))
             }
             ("HTTPConnect", ..) => Err("transport: HTTPConnect needs either tcp or uds.udsName".into()),
