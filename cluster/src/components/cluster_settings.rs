@@ -111,14 +111,15 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
             Some(cluster) => {
                 // A node that is still starting serves nobody, and may need the new settings to become ready.
                 let is_serving = ready.load(Ordering::Relaxed);
-                if is_serving {
-                    wait_for_turn(&ctx).await;
-                }
-                State {
+                let state = State {
                     cluster,
                     ..(*ctx.state).clone()
+                };
+                if is_serving {
+                    super::node_commands::check_restart(&ctx, &state)?;
+                    wait_for_turn(&ctx).await;
                 }
-                .save(&ctx.layout)?;
+                state.save(&ctx.layout)?;
                 if is_serving {
                     tracing::warn!("the cluster's settings have changed; starting again");
                     return super::node_commands::replace_process(&ctx, None, "/dev/null".as_ref()).await;

@@ -143,7 +143,11 @@ async fn only_the_disk_under_pressure_is_cleaned() {
 
         let removals = |state: &State| {
             let container = (state.containers.len() == 1).then_some("container");
-            let image = state.calls.iter().any(|call| call.method == "RemoveImage").then_some("image");
+            let image = state
+                .calls
+                .iter()
+                .any(|call| call.method == "RemoveImage")
+                .then_some("image");
             Vec::from_iter(container.into_iter().chain(image))
         };
         until_runtime(&node, "the removals", |state| removals(state).len() >= expected.len()).await;

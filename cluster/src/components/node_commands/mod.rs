@@ -9,9 +9,11 @@ pub mod keys;
 use super::{Context, Exit};
 use crate::host::api::NODES;
 use crate::host::handover::Handover;
+use crate::operations::options::ComponentOptions;
 use crate::operations::rollout::command::{
     self, Action, COMMAND_ANNOTATION, CommandResult, NONCE_ANNOTATION, NodeCommand, RESULT_ANNOTATION,
 };
+use crate::state::State;
 use keelson_client::{ObjectExt, untyped};
 use keelson_stdx::failure::{Context as _, Failure, Result};
 use serde_json::json;
@@ -91,11 +93,21 @@ async fn run(ctx: &Context, pending: &NodeCommand) -> Result<()> {
         .inspect_err(refused);
     }
     let outcome = match &signed.action {
-        Action::Keys => keys::apply(ctx, signed.ca_sha256.as_deref()).await,
+        Action::Keys => match check_restart(ctx, &ctx.state) {
+            Ok(()) => keys::apply(ctx, signed.ca_sha256.as_deref()).await,
+            refusal => refusal,
+        },
         Action::Upgrade(build) => binary::apply(ctx, &signed, build).await,
     };
     command::replace_nonce(&ctx.layout)?;
     outcome
+}
+
+/// Fails if the process could not start again with `state`, because a file that it reads has become invalid.
+pub fn check_restart(ctx: &Context, state: &State) -> Result<()> {
+    ComponentOptions::new(&ctx.layout, state, &mut Vec::new())
+        .map(drop)
+        .context(|| "a restart is due, and would fail")
 }
 
 /// Replaces the process by `program`, or restarts it, with the sockets kept open. The result is written to the file

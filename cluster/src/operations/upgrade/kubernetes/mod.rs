@@ -142,7 +142,9 @@ async fn check_machines(client: &Client, names: &[String], target: KubernetesVer
                     }
                     continue;
                 }
-                Some(_) => "check its binary, and the feature gates that `keelson config` shows there",
+                Some(_) => {
+                    "its binary or a setting does not allow that; on a control-plane node, `--check` there names the cause"
+                }
                 None => "first run `keelson upgrade --all`",
             };
             return Err(Failure::new(format!(
