@@ -422,7 +422,8 @@ fn every_dependency_is_used() {
             let is_for_generated = name.starts_with("keelson-proto") && matches!(published, "prost" | "tonic-prost");
             let is_for_features = [name, published].contains(&TEST_FEATURES);
             // It compiles a few private files of other crates as its own.
-            let is_for_included = name == "keelson-fuzz" && matches!(published, "hex" | "ipnet" | "sha2" | "thiserror");
+            let is_for_included =
+                name == "keelson-fuzz" && matches!(published, "hex" | "ipnet" | "keelson-auth" | "sha2" | "thiserror");
             if !words.contains(known.replace('-', "_").as_str())
                 && !is_for_generated
                 && !is_for_features

@@ -1,6 +1,6 @@
 //! Expressions of `expressions.txt` over the object of `object.json`, each with what the Go implementation of Kubernetes
 //! 1.35 makes of it: `! ` is an issue of the compiler with its place; else there is the type, the cost at most and in
-//! fact, and after `= ` the value or after `? ` the error.
+//! fact, and after `= ` the value or after `? ` the error. The costs that depend on the length of a name are those of 1.37.
 #![allow(clippy::unwrap_used)]
 use keelson_cel::decl::Decl;
 use keelson_cel::{Env, Expression, Value, from_json, show};
