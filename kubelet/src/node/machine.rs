@@ -102,9 +102,9 @@ impl Machine {
             memory_bytes: meminfo(&memory, "MemTotal"),
             swap_bytes: meminfo(&memory, "SwapTotal"),
             huge_pages: Pool::detect(&options.sysfs),
-            // The classes appear when a policy is loaded.
             is_in_user_namespace: fs::metadata("/proc/self/ns/user")
                 .is_ok_and(|namespace| namespace.ino() != FIRST_USER_NAMESPACE),
+            // The classes appear when a policy is loaded.
             selinux: options.sysfs.join("fs/selinux/class/file").exists(),
             disk_bytes: Disk::of(&options.root_dir).map_or(0, |d| d.total),
             machine_id,
