@@ -141,7 +141,16 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
 
 /// The lock that keeps a second process out; held as long as the value lives.
 #[derive(Debug)]
-pub(crate) struct DirLock(#[allow(dead_code, reason = "the open file is the lock")] File);
+pub(crate) struct DirLock(File);
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child that another thread is starting shares the open file until its `exec`.
+        if let Err(error) = self.0.unlock() {
+            tracing::warn!(%error, "unlock the log's directory");
+        }
+    }
+}
 
 impl DirLock {
     const FILE: &str = "LOCK";
@@ -360,6 +369,16 @@ mod tests {
             bad[bit / 8] ^= 1 << (bit % 8);
             assert!(SegmentHeader::decode(path, &bad).is_err(), "bit {bit} went unseen");
         }
+    }
+
+    #[test]
+    fn a_child_process_that_shares_the_file_does_not_prolong_the_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let lock = DirLock::take(directory.path()).unwrap();
+        // This is what `fork` gives a child.
+        let _shared_file = lock.0.try_clone().unwrap();
+        drop(lock);
+        DirLock::take(directory.path()).unwrap();
     }
 
     #[test]

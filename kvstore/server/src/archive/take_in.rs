@@ -215,11 +215,23 @@ impl<'a> Folder<'a> {
     }
 }
 
+/// The lock on an etcd's database file, which is held until this value is dropped.
+struct DatabaseLock(File);
+
+impl Drop for DatabaseLock {
+    fn drop(&mut self) {
+        // A child process that is being started may share the open file, and would keep it locked.
+        if let Err(error) = self.0.unlock() {
+            tracing::warn!(%error, "unlock the database of an etcd");
+        }
+    }
+}
+
 /// Two members, of whichever kind, must not have the same folder.
-fn lock(database: &Path) -> Result<File, ArchiveError> {
+fn lock(database: &Path) -> Result<DatabaseLock, ArchiveError> {
     let file = File::open(database).map_err(io_error("open", database))?;
     match rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(DatabaseLock(file)),
         Err(rustix::io::Errno::WOULDBLOCK) => Err(refused(format!(
             "{} is in use: an etcd runs on it, or another member is taking it in",
             database.display()
