@@ -206,7 +206,7 @@ impl Chain {
         }
         let owners = owner_references::OwnerPermissions {
             authorizer: self.authorizer.clone(),
-            caches: caches.clone(),
+            caches: Arc::downgrade(caches),
         };
         if is_enabled(options, owners.name()) {
             self.first.push(Box::new(owners));

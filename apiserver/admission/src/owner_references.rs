@@ -9,12 +9,12 @@ use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// The plugin that checks the permissions of a user who changes owner references.
 pub struct OwnerPermissions {
     pub authorizer: Arc<dyn Authorizer>,
-    pub caches: Arc<dyn Caches>,
+    pub caches: Weak<dyn Caches>,
 }
 
 fn owners(object: &Value) -> &[Value] {
@@ -42,7 +42,7 @@ impl OwnerPermissions {
         let api_version = text(&owner["apiVersion"]);
         let kind_name = text(&owner["kind"]);
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = self.caches.served();
+        let served = self.caches.upgrade().ok_or("the API server has stopped")?.served();
         let kinds = served.in_group(group);
         let Some(kind) = kinds
             .iter()

@@ -318,6 +318,7 @@ impl Cacher {
             Ok(error) = unreadable.wait_for(Option::is_some) => error.clone().map(ApiError::from),
             Ok(()) = failure.changed() => self.failure.borrow().clone(),
             () = tokio::time::sleep(LOAD_WAIT_MAX) => None,
+            () = self.stop.cancelled() => None,
         };
         Err(failure.unwrap_or_else(|| ApiError::too_many_requests("storage is (re)initializing", 1)))
     }

@@ -32,7 +32,8 @@ fn kind() -> Result<&'static Arc<Kind>, ApiError> {
 /// All definitions, by name.
 pub struct Definitions {
     registry: Weak<Registry>,
-    cache: Arc<Cacher>,
+    /// The cache owns its follower, which owns these definitions.
+    cache: Weak<Cacher>,
     dialer: Dialer,
     entries: Mutex<BTreeMap<String, Arc<Entry>>>,
     /// Tells the task that something changed.
@@ -49,7 +50,7 @@ impl Definitions {
         let cache = registry.cacher(kind()?)?;
         let this = Arc::new(Definitions {
             registry: Arc::downgrade(registry),
-            cache: cache.clone(),
+            cache: Arc::downgrade(&cache),
             dialer,
             entries: Mutex::default(),
             changed: Notify::new(),
@@ -62,7 +63,11 @@ impl Definitions {
 
     /// Returns when everything that was written before the call is served here, also what another server wrote.
     pub async fn caught_up(&self) -> Result<(), ApiError> {
-        self.cache.caught_up().await
+        let cache = self.cache.upgrade();
+        cache
+            .ok_or_else(|| ApiError::internal("the API server has stopped"))?
+            .caught_up()
+            .await
     }
 
     fn all(&self) -> Vec<Arc<Entry>> {

@@ -9,7 +9,7 @@ use keelson_kinds::objects::{Caches, Change, Follower, Labels, LazyList, Objects
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -30,7 +30,7 @@ pub(crate) fn system_user() -> UserInfo {
 impl Registry {
     /// Reads and writes as the server itself, without admission.
     pub(crate) fn objects(self: &Arc<Self>) -> Arc<dyn Objects> {
-        Arc::new(Internal(self.clone()))
+        Arc::new(Internal(Arc::downgrade(self)))
     }
 
     pub(crate) fn internal(resource: &Arc<Kind>, namespace: &str, name: &str) -> WriteRequest {
@@ -65,20 +65,29 @@ impl Registry {
     }
 }
 
-struct Internal(Arc<Registry>);
+/// The server's own access to objects. It is weak because the registry owns the admission plugins, which hold it.
+struct Internal(Weak<Registry>);
+
+impl Internal {
+    fn registry(&self) -> Result<Arc<Registry>, ApiError> {
+        self.0
+            .upgrade()
+            .ok_or_else(|| ApiError::internal("the API server has stopped"))
+    }
+}
 
 #[async_trait::async_trait]
 impl Objects for Internal {
     async fn get(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
         Ok(self
-            .0
+            .registry()?
             .current(&Registry::internal(resource, namespace, name))
             .await?
             .map(|c| c.value))
     }
 
     async fn get_known(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
-        let known = self.0.known(resource, namespace, name);
+        let known = self.registry()?.known(resource, namespace, name);
         match known.filter(|object| !object.meta.deletion_timestamp && object.value.len() <= LIGHT_BYTES_MAX) {
             Some(object) => object.tree(resource).map(Some),
             None => self.get(resource, namespace, name).await,
@@ -86,7 +95,7 @@ impl Objects for Internal {
     }
 
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
-        self.0.all(resource, namespace).await
+        self.registry()?.all(resource, namespace).await
     }
 
     async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
@@ -95,11 +104,14 @@ impl Objects for Internal {
             resource_version: "0".to_owned(),
             ..ListOptions::default()
         };
-        self.0.list_trees(resource, o).await
+        self.registry()?.list_trees(resource, o).await
     }
 
     async fn create(&self, resource: &Arc<Kind>, namespace: &str, object: Value) -> Result<Value, ApiError> {
-        let made = Registry::create(&self.0, &Registry::internal(resource, namespace, ""), object).await?;
+        let made = self
+            .registry()?
+            .create(&Registry::internal(resource, namespace, ""), object)
+            .await?;
         made.into_tree(resource)
     }
 
@@ -108,7 +120,8 @@ impl Objects for Internal {
             namespace: namespace.to_owned(),
             ..ListOptions::default()
         };
-        let (page, resource) = (self.0.cacher(resource)?.list(&options).await?, resource.clone());
+        let page = self.registry()?.cacher(resource)?.list(&options).await?;
+        let resource = resource.clone();
         Ok(Box::new(
             page.items.into_iter().map(move |object| object.tree(&resource)),
         ))
@@ -120,7 +133,8 @@ impl Objects for Internal {
         name: &str,
         keys: &[&'static str],
     ) -> Result<Option<Labels>, ApiError> {
-        let cache = self.0.cacher(resource)?;
+        let registry = self.registry()?;
+        let cache = registry.cacher(resource)?;
         let object = match cache.get("", name, "0").await? {
             None => cache.get("", name, "").await?,
             known => known,
@@ -139,7 +153,10 @@ impl Objects for Internal {
         name: &str,
         object: Value,
     ) -> Result<Value, ApiError> {
-        let updated = Registry::update(&self.0, &Registry::internal(resource, namespace, name), object).await?;
+        let updated = self
+            .registry()?
+            .update(&Registry::internal(resource, namespace, name), object)
+            .await?;
         updated.object.into_tree(resource)
     }
 
@@ -152,15 +169,13 @@ impl Objects for Internal {
     ) -> Result<Value, ApiError> {
         let mut ask = Registry::internal(resource, namespace, name);
         ask.subresource = "status".into();
-        Registry::update(&self.0, &ask, object)
-            .await?
-            .object
-            .into_tree(resource)
+        self.registry()?.update(&ask, object).await?.object.into_tree(resource)
     }
 
     async fn watch(&self, resource: &Arc<Kind>) -> Result<mpsc::Receiver<Change>, ApiError> {
         let (tx, rx) = mpsc::channel(FEED_LEN);
-        let (this, resource) = (self.0.clone(), resource.clone());
+        let this = self.registry()?;
+        let resource = resource.clone();
         // The first read is the caller's to see fail.
         let mut first = Some(this.cacher(&resource)?.list(&ListOptions::default()).await?);
         tokio::spawn(async move {

@@ -1,9 +1,9 @@
 //! The admission plugins that are off by default and take a configuration, and those that are new after 1.35.
 
-use super::harness::{Cluster, User, write};
+use super::harness::{Cluster, User, until, write};
 use super::identity_mocks::{Mock, admin_of, configure};
 use super::peer::Peer;
-use keelson_apiserver::Server;
+use keelson_apiserver::{Options, Server};
 use keelson_upstream::KubernetesVersion;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -45,13 +45,26 @@ fn write_configuration(cluster: &Cluster, webhook: &Mock, allows_on_failure: boo
     configure(cluster, "Admission", json!({"plugins": plugins})).unwrap()
 }
 
+fn enable_plugins(options: &mut Options, configuration: &Path) {
+    options.access.disabled_plugins.push("NamespaceLifecycle".into());
+    options.access.admission.enabled_plugins = ENABLED.split(',').map(str::to_owned).collect();
+    options.access.admission.read_file(configuration).unwrap();
+}
+
 async fn start_server(cluster: &Cluster, configuration: &Path) -> Server {
-    let server = cluster.second_server_with(|options| {
-        options.access.disabled_plugins.push("NamespaceLifecycle".into());
-        options.access.admission.enabled_plugins = ENABLED.split(',').map(str::to_owned).collect();
-        options.access.admission.read_file(configuration).unwrap();
-    });
-    server.await
+    cluster
+        .second_server_with(|options| enable_plugins(options, configuration))
+        .await
+}
+
+#[tokio::test]
+async fn no_plugin_keeps_a_stopped_server_in_memory() {
+    let cluster = Cluster::start_as(KubernetesVersion::NEWEST).await;
+    let configuration = write_configuration(&cluster, &start_image_webhook().await, true);
+    let storage = cluster.storage();
+    let starting = cluster.server_with(storage.clone(), |options| enable_plugins(options, &configuration));
+    starting.await.unwrap().shutdown().await;
+    until("the release of the store", async || Arc::strong_count(&storage) == 1).await;
 }
 
 /// Creates Events until one is refused, and returns the refusal.
