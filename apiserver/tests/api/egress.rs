@@ -282,11 +282,12 @@ fn an_invalid_selection_is_refused_with_its_field() {
         ),
         (
             "cluster",
-            over_tcp("HTTPConnect", "ftp://localhost"),
+            over_tcp("HTTPConnect", "ftp://user:password@localhost"),
             "connection.transport.tcp",
         ),
     ] {
         let error = read_selector(directory.path(), &[("etcd", direct.clone()), (name, connection)]).unwrap_err();
         assert!(error.contains(&format!("egressSelections[1].{expected}")), "{error}");
+        assert!(!error.contains("password"), "{error}");
     }
 }

@@ -5,6 +5,7 @@ use super::{Body, BoxError, BoxFuture};
 use crate::tls::{self, ClientConfig, HANDSHAKE_TIMEOUT};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
+use keelson_stdx::secret;
 use rustix::net::sockopt;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -84,7 +85,10 @@ impl Route {
 
     /// To the host and port of a URL. `tls` is used if its scheme is `https`.
     pub fn for_url(url: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<Route> {
-        let invalid = |why: BoxError| io::Error::new(ErrorKind::InvalidInput, format!("{url}: {why}"));
+        let invalid = |why: BoxError| {
+            let message = secret::hide(&format!("{url}: {why}"), secret::url_credentials(url));
+            io::Error::new(ErrorKind::InvalidInput, message)
+        };
         let uri = url
             .parse()
             .map_err(|error: http::uri::InvalidUri| invalid(error.into()))?;
