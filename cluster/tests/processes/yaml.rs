@@ -26,12 +26,18 @@ fn every_file_may_be_utf_16_and_have_further_documents() {
         "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration
 resources: [{resources: [secrets], providers: [{aesgcm: {keys: [{name: k, secret: MDEyMzQ1Njc4OWFiY2RlZg==}]}}]}]",
     );
+    let egress = file(
+        "egress",
+        "apiVersion: apiserver.k8s.io/v1beta1\nkind: EgressSelectorConfiguration
+egressSelections: [{name: cluster, connection: {proxyProtocol: Direct}}]",
+    );
     let tokens = dir.path().join("tokens");
     std::fs::write(&tokens, "\u{feff}admin-token,admin,1,system:masters\r\n").unwrap();
     let plane = Plane::start(keelson().args([
         "kube-apiserver",
         &format!("--audit-policy-file={policy}"),
         "--audit-log-path=audit.log",
+        &format!("--egress-selector-config-file={egress}"),
         &format!("--encryption-provider-config={encryption}"),
         &format!("--token-auth-file={}", tokens.display()),
     ]));

@@ -4,9 +4,9 @@
 //! A fixed sample runs by default, and every case with `KEELSON_TEST_ALL=1`.
 use super::{REFUSAL_BYTES_MAX, steps};
 use crate::alike;
-use crate::harness::{Answer, Cluster, TABLE, User};
+use crate::harness::{Answer, Cluster, Store, TABLE, User};
 use keelson_machinery::schema::{self, Field, Kind, Shape, TypeId};
-use keelson_upstream::KubernetesVersion;
+use keelson_upstream::{Features, KubernetesVersion};
 use serde_json::{Map, Value, json};
 use std::collections::HashSet;
 
@@ -152,7 +152,13 @@ impl Case {
 
 #[tokio::test]
 async fn work_grows_with_the_length_of_every_list_and_not_faster() {
-    let cluster = Cluster::start_as(KubernetesVersion::NEWEST).await;
+    let cluster = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |options| {
+        options.features = Features::new(KubernetesVersion::NEWEST);
+        // These optional plugins walk lists.
+        let plugins = ["OwnerReferencesPermissionEnforcement", "PodTolerationRestriction"];
+        options.access.admission.enabled_plugins = plugins.map(String::from).into();
+    })
+    .await;
     let admin = cluster.admin();
     let is_all = crate::is_full_run();
     let mut kinds = alike::kinds_in(&cluster.options.features);
