@@ -1,6 +1,7 @@
 //! Reacts to what the control plane writes into the Node.
 use crate::agent::Agent;
 use k8s_openapi::api::core::v1::Node;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -18,6 +19,7 @@ pub async fn run(agent: &Agent, overwritten: &AtomicBool) {
     informer.on_event(move |_| notify.notify_one());
     // Whoever chose the range in the options has configured the network with it.
     let mut passed = agent.options.pod_cidr.clone();
+    let mut mirrored_resources = BTreeSet::new();
     loop {
         changed.notified().await;
         let Some(node) = informer.store().get(name) else {
@@ -27,7 +29,7 @@ pub async fn run(agent: &Agent, overwritten: &AtomicBool) {
             overwritten.store(true, Ordering::Relaxed);
             agent.node_changed.notify_one();
         }
-        if let Err(error) = super::extended_resources::make_allocatable(agent, &node).await {
+        if let Err(error) = super::extended_resources::make_allocatable(agent, &node, &mut mirrored_resources).await {
             tracing::warn!(%error, "make the node's extended resources allocatable");
             tokio::time::sleep(RETRY).await;
             changed.notify_one();

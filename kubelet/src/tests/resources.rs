@@ -251,6 +251,23 @@ async fn an_extended_resource_is_allocatable_while_it_is_in_the_capacity() {
 }
 
 #[tokio::test]
+async fn a_resource_that_is_only_allocatable_stays_in_the_oldest_version() {
+    for (node, expected) in [
+        (Node::start_newest().await, Value::Null),
+        (Node::start().await, json!("1")),
+    ] {
+        until(&node, NODE, |node| condition(node, "Ready")["status"] == "True").await;
+        let status = json!({"allocatable": {"example.com/alone": "1"}, "capacity": {"example.com/dongle": "1"}});
+        node.api.change(NODE, json!({"status": status}));
+        let patched = until(&node, NODE, |node| {
+            node["status"]["allocatable"]["example.com/dongle"] == "1"
+        })
+        .await;
+        assert_eq!(patched["status"]["allocatable"]["example.com/alone"], expected);
+    }
+}
+
+#[tokio::test]
 async fn the_node_reports_whether_it_is_in_a_user_namespace() {
     // The kernel gives the first user namespace this number.
     let is_nested = std::fs::read_link("/proc/self/ns/user").unwrap().as_os_str() != "user:[4026531837]";
