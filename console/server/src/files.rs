@@ -18,7 +18,14 @@ const OF_TERMINAL: &str = "style-src 'self' 'unsafe-inline'; frame-ancestors 'se
 
 /// Responds with a file below [`PATH`]. Any other path is redirected there.
 pub fn serve<B>(request: &Request<B>) -> Response<Body> {
-    find(request.method(), request.uri().path(), request.headers()).unwrap_or_else(|error| crate::json(Err(error)))
+    let found = find(request.method(), request.uri().path(), request.headers());
+    let mut response = found.unwrap_or_else(|error| crate::json(Err(error)));
+    if response.status() == StatusCode::METHOD_NOT_ALLOWED {
+        response
+            .headers_mut()
+            .insert(header::ALLOW, http::HeaderValue::from_static("GET, HEAD"));
+    }
+    response
 }
 
 fn find(method: &Method, path: &str, headers: &HeaderMap) -> Result<Response<Body>, ApiError> {
@@ -88,6 +95,13 @@ fn find(method: &Method, path: &str, headers: &HeaderMap) -> Result<Response<Bod
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refused_method_is_told_the_allowed_ones() {
+        let response = serve(&Request::post(PATH).body(()).unwrap());
+        assert_eq!(response.status(), StatusCode::METHOD_NOT_ALLOWED);
+        assert_eq!(response.headers()[header::ALLOW], "GET, HEAD");
+    }
 
     #[test]
     fn every_file_has_the_policy_and_all_fit_into_400_kib() {
