@@ -42,7 +42,7 @@ pub mod tls;
 mod trace;
 pub use keelson_webhooks::{EgressNetwork, EgressSelector};
 pub use options::{Access, Console, Limits, Options};
-pub use server::Server;
+pub use server::{Server, dry_run};
 
 /// The header in which `/readyz?connections` gives the number of the server's connections. Workers spread by it.
 pub const CONNECTIONS_HEADER: &str = "keelson-connections";

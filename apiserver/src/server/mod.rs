@@ -1,6 +1,9 @@
 //! The running server: its socket, its in-memory way in, and what it starts and stops with.
 
 mod compose;
+mod dry_run;
+
+pub use dry_run::dry_run;
 
 use crate::bootstrap::masters::MasterLease;
 use crate::endpoints::{Api, Peer, StoreTrouble};

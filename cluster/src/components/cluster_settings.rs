@@ -6,6 +6,7 @@
 use super::{Context, Exit};
 use crate::host::api::NODES;
 use crate::operations::cluster_settings::{NAME, may_replace, publish, verify};
+use crate::operations::options::check_restart;
 use crate::operations::upgrade::order;
 use crate::state::{ClusterSettings, State};
 use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
@@ -116,7 +117,8 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
                     ..(*ctx.state).clone()
                 };
                 if is_serving {
-                    super::node_commands::check_restart(&ctx, &state)?;
+                    let next_state = state.clone();
+                    ctx.unblock(move |layout, _| check_restart(layout, &next_state)).await?;
                     wait_for_turn(&ctx).await;
                 }
                 state.save(&ctx.layout)?;

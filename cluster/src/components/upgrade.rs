@@ -3,6 +3,7 @@
 use super::{Context, Exit, Identity};
 use crate::host::handover::{self, Handover};
 use crate::host::requests::Response;
+use crate::operations::options::check_restart;
 use crate::operations::upgrade::{Request, order, socket};
 use crate::state::version::{self, Version};
 use keelson_client::Client;
@@ -113,6 +114,7 @@ async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Resul
         return Err(order::not_ready(&away.name));
     }
     order::check_nodes(client, &ctx.state, new, &skipped_nodes).await?;
+    ctx.unblock(check_restart).await?;
     if check {
         return Ok(None);
     }

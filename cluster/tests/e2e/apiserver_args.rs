@@ -21,7 +21,16 @@ pub fn remembered(c: &Cluster) {
     };
     let file = c.dir.join("encryption.yaml");
     let encryption = format!("encryption-provider-config={}", file.display());
-    refused(&[&encryption], "the previous ones apply again");
+    refused(&[&encryption], "a restart would fail");
+    // Only a real start opens the audit log.
+    let policy = c.dir.join("policy.yaml");
+    std::fs::write(
+        &policy,
+        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}",
+    )
+    .unwrap();
+    let audit = format!("audit-policy-file={}", policy.display());
+    refused(&[&audit, "audit-log-path=/proc/none"], "the previous ones apply again");
     assert!(c.keelson(&["down", "--now"]).ok);
 
     refused(&["no-such-flag=1"], "there is no such flag");
@@ -47,4 +56,15 @@ pub fn remembered(c: &Cluster) {
     c.kubectl("create secret generic sealed --from-literal=a=b");
     let stored = store::ok(c, &["get", "/registry/secrets/default/sealed", "--print-value-only"]);
     assert!(stored.starts_with("k8s:enc:aesgcm:v1:one:"), "{stored:?}");
+
+    std::fs::write(&file, "{").unwrap();
+    for command in ["up", "restart"] {
+        let printed = c.keelson(&[command]);
+        assert!(
+            !printed.ok && printed.err.contains("a restart would fail"),
+            "{printed:?}"
+        );
+    }
+    c.kubectl("get secret sealed");
+    std::fs::write(&file, CONFIG).unwrap();
 }

@@ -29,7 +29,7 @@ step "a node with an invalid file postpones a new setting"
 on two <<<'echo "{" >/etc/keelson/registries.yaml'
 on one <<<'keelson up --tls-min-version VersionTLS13'
 on two <<'END'
-eventually prints 'a restart is due, and would fail' keelson logs
+eventually prints 'a restart would fail' keelson logs
 rm /etc/keelson/registries.yaml
 eventually prints 'settings have changed; starting again' keelson logs
 eventually keelson status

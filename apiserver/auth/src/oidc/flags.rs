@@ -31,6 +31,8 @@ impl Flags {
                 "--oidc-ca-file",
                 "the file is empty",
             )?;
+            keelson_pki::Roots::from_pem(jwt.issuer.certificate_authority.as_bytes())
+                .map_err(|error| format!("--oidc-ca-file: {}: {error}", path.display()))?;
         }
         let mappings = &mut jwt.claim_mappings;
         mappings.username.claim.clone_from(&self.username_claim);

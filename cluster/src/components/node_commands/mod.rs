@@ -9,11 +9,10 @@ pub mod keys;
 use super::{Context, Exit};
 use crate::host::api::NODES;
 use crate::host::handover::Handover;
-use crate::operations::options::ComponentOptions;
+use crate::operations::options::check_restart;
 use crate::operations::rollout::command::{
     self, Action, COMMAND_ANNOTATION, CommandResult, NONCE_ANNOTATION, NodeCommand, RESULT_ANNOTATION,
 };
-use crate::state::State;
 use keelson_client::{ObjectExt, untyped};
 use keelson_stdx::failure::{Context as _, Failure, Result};
 use serde_json::json;
@@ -93,7 +92,7 @@ async fn run(ctx: &Context, pending: &NodeCommand) -> Result<()> {
         .inspect_err(refused);
     }
     let outcome = match &signed.action {
-        Action::Keys => match check_restart(ctx, &ctx.state) {
+        Action::Keys => match ctx.unblock(check_restart).await {
             Ok(()) => keys::apply(ctx, signed.ca_sha256.as_deref()).await,
             refusal => refusal,
         },
@@ -101,13 +100,6 @@ async fn run(ctx: &Context, pending: &NodeCommand) -> Result<()> {
     };
     command::replace_nonce(&ctx.layout)?;
     outcome
-}
-
-/// Fails if the process could not start again with `state`, because a file that it reads has become invalid.
-pub fn check_restart(ctx: &Context, state: &State) -> Result<()> {
-    ComponentOptions::new(&ctx.layout, state, &mut Vec::new())
-        .map(drop)
-        .context(|| "a restart is due, and would fail")
 }
 
 /// Replaces the process by `program`, or restarts it, with the sockets kept open. The result is written to the file

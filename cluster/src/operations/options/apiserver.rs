@@ -154,6 +154,18 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     Ok((options, warnings))
 }
 
+/// Fails if a server with these options would refuse one of the user's files.
+pub fn dry_run(layout: &Layout, mut options: Options) -> Result<()> {
+    // A start creates or repairs these files before it reads them.
+    options.kubelet.identity = None;
+    options.aggregation.identity = None;
+    options
+        .encryption
+        .config
+        .take_if(|path| *path == keyring::encryption_file(layout));
+    keelson_apiserver::dry_run(options).map_err(|error| Failure::new(error.message))
+}
+
 /// Adds the remembered flags to the failure of a start, since the user may not see them on the command line.
 pub fn explain(failure: Failure, state: &State) -> Failure {
     if state.apiserver_args.is_empty() {

@@ -6,11 +6,13 @@ pub mod datastore;
 pub mod kubelet;
 pub mod proxy;
 pub mod scheduler;
+#[cfg(test)]
+mod tests;
 
 use crate::host::containerd::Setup;
 use crate::state::State;
 use crate::state::layout::Layout;
-use keelson_stdx::failure::Result;
+use keelson_stdx::failure::{Context, Result};
 
 /// The options of all components that the user's flags and files influence.
 pub struct ComponentOptions {
@@ -47,4 +49,16 @@ impl ComponentOptions {
             containerd,
         })
     }
+}
+
+/// Fails if a running node could not start again with `state`, because a flag or a file is invalid. It blocks.
+pub fn check_restart(layout: &Layout, state: &State) -> Result<()> {
+    let check = || {
+        let options = ComponentOptions::new(layout, state, &mut Vec::new())?;
+        if !state.is_master() {
+            return Ok(());
+        }
+        apiserver::dry_run(layout, options.control_plane.api).map_err(|error| apiserver::explain(error, state))
+    };
+    check().context(|| "a restart would fail, so the node keeps running as it is")
 }

@@ -154,6 +154,9 @@ fn start_or_replace(layout: &Layout, running: Option<&State>, state: &State, how
             "--bind-address {ip}: use an address of this machine"
         )));
     }
+    if running.is_some() && has_been_ready {
+        super::options::check_restart(layout, state)?;
+    }
     // A socket that is handed over would keep the port from being bound to another address.
     let Some(known) = running.filter(|_| has_been_ready && !is_rebound) else {
         down::stop_process(layout)?;

@@ -1,0 +1,86 @@
+//! Tests the check that precedes a restart.
+
+use super::check_restart;
+use crate::operations::backup::input_file;
+use crate::state::layout::Layout;
+use crate::state::{State, pki};
+use clap::Args;
+use keelson_standalone::apiserver::ApiserverArgs;
+use std::fs;
+use std::path::Path;
+
+fn control_plane_node(directory: &Path) -> (Layout, State) {
+    let layout = Layout::at(directory);
+    let state = br#"{"apiPort": 1, "etcdPort": 2, "kubeletPort": 3, "podCidr": "10.244.0.0/16",
+        "serviceCidr": "10.96.0.0/16", "nodeName": "n", "nodeIp": "192.0.2.1", "kubeconfig": "/k"}"#;
+    let mut state = State::parse(state).unwrap();
+    state.node_cidrs = state.cluster.first_node_cidrs();
+    state.console = true;
+    fs::create_dir_all(layout.pki()).unwrap();
+    pki::prepare(&layout, &state).unwrap();
+    (layout, state)
+}
+
+#[test]
+fn an_invalid_file_of_any_api_server_flag_prevents_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let (layout, mut state) = control_plane_node(directory.path());
+    let path = |name: &str| directory.path().join(name).display().to_string();
+    fs::write(path("invalid"), "{\"").unwrap();
+    fs::write(
+        path("policy"),
+        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}",
+    )
+    .unwrap();
+    let audit_policy = format!("audit-policy-file={}", path("policy"));
+
+    let mut refusals = 0;
+    let command = ApiserverArgs::augment_args(clap::Command::new("kube-apiserver"));
+    let supported = command.get_arguments().filter(|argument| !argument.is_hide_set());
+    for flag in supported.filter_map(clap::Arg::get_long) {
+        let companions: &[&str] = match flag {
+            // Its value is no file, in spite of its name.
+            "runtime-config" => continue,
+            "audit-webhook-config-file" => &[&audit_policy],
+            "authorization-webhook-config-file" => &["authorization-mode=Node,RBAC,Webhook"],
+            _ if flag.contains("oidc") => &["oidc-issuer-url=https://127.0.0.1:9", "oidc-client-id=client"],
+            _ => &[],
+        };
+        let files: &[&str] = match flag {
+            // Any text is a secret, and text between keys is ignored.
+            "console-oidc-client-secret-file" | "service-account-key-file" => &["missing"],
+            _ => &["missing", "invalid"],
+        };
+        for file in files.iter().copied().map(path) {
+            let argument = format!("{flag}={file}");
+            if input_file(&argument).is_none() {
+                continue;
+            }
+            state.apiserver_args = companions.iter().map(ToString::to_string).chain([argument]).collect();
+            let message = check_restart(&layout, &state).expect_err(flag).to_string();
+            let (reason, _) = message.split_once("(flags of the API server").unwrap();
+            if !reason.contains("`keelson up` owns") {
+                assert!(reason.contains(&file), "{flag}: {reason}");
+                refusals += 1;
+            }
+        }
+    }
+    assert!(refusals >= 26, "{refusals}");
+
+    state.apiserver_args = vec![audit_policy, format!("audit-log-path={}", path("audit.log"))];
+    check_restart(&layout, &state).unwrap();
+    assert!(!fs::exists(path("audit.log")).unwrap());
+}
+
+#[test]
+fn a_file_that_a_start_creates_does_not_prevent_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let (layout, mut state) = control_plane_node(directory.path());
+    state.cluster.options.secrets_encryption = true;
+    for entry in fs::read_dir(layout.pki()).unwrap().map(Result::unwrap) {
+        if !pki::SHARED_FILES.iter().any(|name| entry.file_name() == *name) {
+            fs::write(entry.path(), "").unwrap();
+        }
+    }
+    check_restart(&layout, &state).unwrap();
+}
