@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
 use keelson_client::{Api, Client, Event, EventRecorder, Informer, ListParams, untyped};
 use keelson_machinery::tree::{items, text};
 use keelson_stdx::failure::Result;
+use keelson_upstream::KubernetesVersion;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +21,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+const VERSION_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const TURN_RETRY: Duration = Duration::from_millis(250);
 /// The pause after a repair of the ConfigMap. Whoever has changed it may do so again at once.
 const REPAIR_PAUSE: Duration = Duration::from_secs(1);
@@ -97,6 +99,7 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
     }
     let events = EventRecorder::new(client.clone(), "keelson", &ctx.state.node_name);
     let own = &ctx.state.cluster;
+    let mut has_reported_wait = false;
     while published.changed().await.is_ok() {
         let data = published.borrow_and_update().clone();
         let signed = ctx.keys.read_ca().and_then(|ca| verify(&ca, &data));
@@ -109,6 +112,16 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
         let current = current.map(|facts| with_own_sans(facts, &ctx.state));
         match current.filter(|facts| may_replace(facts, own)) {
             Some(facts) if facts == *own => {}
+            Some(cluster) if waits_for_api_server(&ctx, &client, cluster.kubernetes()).await => {
+                if !std::mem::replace(&mut has_reported_wait, true) {
+                    tracing::info!(
+                        "waiting for the API server to speak Kubernetes {}",
+                        cluster.kubernetes()
+                    );
+                }
+                published.mark_changed();
+                tokio::time::sleep(VERSION_POLL_INTERVAL).await;
+            }
             Some(cluster) => {
                 // A node that is still starting serves nobody, and may need the new settings to become ready.
                 let is_serving = ready.load(Ordering::Relaxed);
@@ -144,4 +157,18 @@ async fn follow(ctx: Context, ready: Arc<AtomicBool>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns whether this is a worker that would get ahead of its API server by changing to `target` now.
+async fn waits_for_api_server(ctx: &Context, client: &Client, target: KubernetesVersion) -> bool {
+    if ctx.state.is_master() || target <= ctx.state.cluster.kubernetes() {
+        return false;
+    }
+    match untyped::send(client, http::Method::GET, "/version", None).await {
+        Ok(version) => text(&version["minor"])
+            .parse::<u8>()
+            .is_ok_and(|minor| minor < target.minor()),
+        // An administrator may have closed that path, and then no wait would end.
+        Err(error) => error.code() != 403,
+    }
 }

@@ -48,6 +48,16 @@ refuses 'from 1.35 to 1.37' keelson upgrade --kubernetes 1.99
 refuses 'keelson upgrade --kubernetes 1.37' keelson up --kubernetes 1.37
 prints 'NetworkPolicy default/loose' keelson upgrade --kubernetes 1.37 --check
 prints '"minor": "35"' kubectl get --raw /version
+# This Lease holds up the control-plane node, and the worker must wait for it.
+echo '{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: keelson-upgrade, namespace: kube-system},
+  spec: {holderIdentity: other, renewTime: "2200-01-01T00:00:00.000000Z"}}' | kubectl apply --validate=false -f -
+setsid -f keelson upgrade --kubernetes 1.37 </dev/null >/dev/null 2>&1
+END
+on two <<<"eventually prints 'waiting for the API server to speak Kubernetes 1.37' keelson logs"
+on one <<'END'
+prints v1.35 kubectl get node two
+kubectl -n kube-system delete lease keelson-upgrade --wait=false
+eventually prints '"minor": "37"' kubectl get --raw /version
 keelson upgrade --kubernetes 1.37
 prints '"minor": "37"' kubectl get --raw /version
 eventually prints v1.37 kubectl get node two
