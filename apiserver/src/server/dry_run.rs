@@ -3,6 +3,7 @@
 use super::{compose, failed, start};
 use crate::options::Options;
 use keelson_storage::memory::Memory;
+use std::fs::File;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -12,8 +13,12 @@ use tokio_util::sync::CancellationToken;
 /// and must not be called from an asynchronous task.
 pub fn dry_run(mut options: Options) -> start::Result<()> {
     if let Some(log) = &mut options.audit.log {
-        // The running server writes and rotates that file.
-        log.path = "-".into();
+        // The running server writes and rotates that file, so it is only opened. Opening a pipe could block.
+        let path = std::mem::replace(&mut log.path, "-".into());
+        if path.is_file() || path.is_dir() {
+            let opened = File::options().append(true).open(&path);
+            opened.map_err(|error| failed(format!("open the audit log {}", path.display()))(&error))?;
+        }
     }
     // Every task of the server ends with this runtime.
     let runtime = tokio::runtime::Builder::new_current_thread()

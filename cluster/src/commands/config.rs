@@ -1,10 +1,12 @@
 //! `keelson config`: every setting in force, and where it came from.
 
 use super::{NameArgs, Output};
+use crate::operations::options::check_restart;
 use crate::operations::up::plan;
 use crate::state::State;
 use crate::state::config::setting::{self, Scope};
 use crate::state::config::{CommandLine, Config};
+use crate::state::data::survey;
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::Result;
@@ -38,6 +40,9 @@ struct Row {
 fn next_state(layout: &Layout, known: Option<&State>, config: &mut Config) -> Result<State> {
     let mut state = plan::state(known, config, true)?;
     config.notes.extend(plan::settings(layout, &state)?.1);
+    if known.is_some() && survey::has_run(layout) {
+        check_restart(layout, &state)?;
+    }
     (state.role, state.joined) = (config.role, config.joins.clone().or(state.joined));
     state.kubeconfig = known
         .filter(|_| config.settings.kubeconfig.is_none())

@@ -9,7 +9,7 @@ use crate::state::pki::keyring::{self, Keyring, Rotation};
 use crate::state::pki::signature::digest;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_print::println;
-use keelson_stdx::failure::{Failure, Result};
+use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
 
 const WORKERS_AT_ONCE: usize = 32;
@@ -26,6 +26,10 @@ impl KeyRotation {
     /// Reads the published keyring, which says how far an interrupted rotation has come.
     pub async fn begin(cluster_name: &str) -> Result<KeyRotation> {
         let rollout = Rollout::open(cluster_name)?;
+        let layout = rollout.layout.clone();
+        let state = rollout.state.clone();
+        let checking = tokio::task::spawn_blocking(move || super::options::check_restart(&layout, &state));
+        checking.await.context(|| "check this node's files")??;
         let map = keyring::published(&rollout.client()?).await?;
         Ok(KeyRotation {
             keyring: Keyring::latest(&rollout.layout, &map)?,

@@ -58,8 +58,15 @@ pub fn remembered(c: &Cluster) {
     assert!(stored.starts_with("k8s:enc:aesgcm:v1:one:"), "{stored:?}");
 
     std::fs::write(&file, "{").unwrap();
-    for command in ["up", "restart"] {
-        let printed = c.keelson(&[command]);
+    for command in [
+        "up",
+        "restart",
+        "config",
+        "upgrade --check",
+        "upgrade --kubernetes 1.36",
+        "certificate rotate-ca",
+    ] {
+        let printed = c.keelson(&Vec::from_iter(command.split(' ')));
         assert!(
             !printed.ok && printed.err.contains("a restart would fail"),
             "{printed:?}"

@@ -10,9 +10,10 @@ use clap::ValueEnum;
 use keelson_admission::workers::Workers;
 use keelson_apiserver::Options;
 use keelson_auth::modes::Mode;
+use keelson_machinery::tree::items;
 use keelson_standalone::apiserver::ApiserverArgs;
 use keelson_stdx::failure::{Context, Failure, Result};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Flags that `up` does not pass, and that cannot have their effect under it.
 const NOT_APPLICABLE: [&str; 10] = [
@@ -30,6 +31,8 @@ const NOT_APPLICABLE: [&str; 10] = [
 
 /// By default, the history uses at most the quota divided by this.
 const HISTORY_QUOTA_DIVISOR: u64 = 16;
+
+const CONFIGURATION_BYTES_MAX: u64 = 1 << 20;
 
 fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
     let keys = Pki::of(layout);
@@ -126,6 +129,8 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             "--authorization-mode: the cluster's components need Node and RBAC",
         ));
     }
+    let authorization_config = options.access.identity.authorization_config.as_deref();
+    warnings.extend(authorization_config.and_then(missing_authorizer_warning));
     options.kubelet.serves_resource_metrics = cluster.is_enabled(Part::MetricsServer);
     if cluster.options.secrets_encryption && options.encryption.config.is_some() {
         return Err(Failure::new(
@@ -152,6 +157,24 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
         .concat(),
     });
     Ok((options, warnings))
+}
+
+/// Returns a warning if an AuthorizationConfiguration lacks an authorizer that the components rely on. That is no error,
+/// because a webhook or a binding may grant the same. The server reports a file that it cannot parse.
+fn missing_authorizer_warning(path: &Path) -> Option<String> {
+    let configuration = keelson_yaml::parse(&keelson_stdx::read_limited(path, CONFIGURATION_BYTES_MAX).ok()?).ok()?;
+    let has = |name: &str| {
+        items(&configuration["authorizers"])
+            .iter()
+            .any(|authorizer| authorizer["type"] == name)
+    };
+    let missing = ["Node", "RBAC"]
+        .into_iter()
+        .find(|name| !has(name) && !has("AlwaysAllow"))?;
+    Some(format!(
+        "{} has no authorizer of the type {missing}: add one, or nodes may not become Ready",
+        path.display()
+    ))
 }
 
 /// Fails if a server with these options would refuse one of the user's files.

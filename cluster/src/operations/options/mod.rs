@@ -58,7 +58,7 @@ pub fn check_restart(layout: &Layout, state: &State) -> Result<()> {
         if !state.is_master() {
             return Ok(());
         }
-        apiserver::dry_run(layout, options.control_plane.api).map_err(|error| apiserver::explain(error, state))
+        apiserver::dry_run(layout, options.control_plane.api)
     };
-    check().context(|| "a restart would fail, so the node keeps running as it is")
+    check().context(|| "a restart would fail")
 }

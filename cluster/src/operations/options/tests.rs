@@ -58,7 +58,7 @@ fn an_invalid_file_of_any_api_server_flag_prevents_a_restart() {
             }
             state.apiserver_args = companions.iter().map(ToString::to_string).chain([argument]).collect();
             let message = check_restart(&layout, &state).expect_err(flag).to_string();
-            let (reason, _) = message.split_once("(flags of the API server").unwrap();
+            let reason = message.split("(flags of the API server").next().unwrap();
             if !reason.contains("`keelson up` owns") {
                 assert!(reason.contains(&file), "{flag}: {reason}");
                 refusals += 1;
@@ -70,6 +70,27 @@ fn an_invalid_file_of_any_api_server_flag_prevents_a_restart() {
     state.apiserver_args = vec![audit_policy, format!("audit-log-path={}", path("audit.log"))];
     check_restart(&layout, &state).unwrap();
     assert!(!fs::exists(path("audit.log")).unwrap());
+    fs::create_dir(path("audit.log")).unwrap();
+    let message = check_restart(&layout, &state).unwrap_err().to_string();
+    assert!(message.contains("open the audit log"), "{message}");
+}
+
+#[test]
+fn an_authorization_configuration_without_node_or_rbac_gets_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let (layout, mut state) = control_plane_node(directory.path());
+    let path = directory.path().join("authorization.yaml");
+    state.apiserver_args = vec![format!("authorization-config={}", path.display())];
+    for (authorizers, expected_warnings) in [
+        ("{type: Node}, {type: RBAC}", 0),
+        ("{type: AlwaysAllow}", 0),
+        ("{type: Node}", 1),
+        ("{type: RBAC}", 1),
+    ] {
+        fs::write(&path, format!("authorizers: [{authorizers}]")).unwrap();
+        let (_, warnings) = super::apiserver::options(&layout, &state).unwrap();
+        assert_eq!(warnings.len(), expected_warnings, "{authorizers}: {warnings:?}");
+    }
 }
 
 #[test]

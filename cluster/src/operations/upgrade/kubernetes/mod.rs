@@ -79,6 +79,7 @@ pub fn change(layout: &Layout, target: KubernetesVersion, check_only: bool, skip
         )));
     }
     let _lock = lock::command(layout, "upgrade")?;
+    options::check_restart(layout, &rollout.state)?;
     block_on(async {
         rollout.skip(skipped_nodes).await?;
         let machines = rollout.machines(true).await?;
@@ -168,7 +169,7 @@ async fn wait_for_machine(client: &Client, name: &str, target: KubernetesVersion
         let mut arrival = std::pin::pin!(arrival);
         if tokio::time::timeout(NOTICE_DELAY, &mut arrival).await.is_err() {
             println!(
-                "  {name}: still waiting; if it is a worker that is down, interrupt this and add --skip-node {name}"
+                "  {name}: still waiting; see `keelson status` there. If it is a worker that is down, interrupt this and add --skip-node {name}"
             );
             arrival.await;
         }
