@@ -14,6 +14,7 @@ use http::Method;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::{Event, Namespace, Pod};
 use keelson_client::ObjectExt;
+use keelson_upstream::{Features, KubernetesVersion};
 use rand::prelude::*;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -138,7 +139,7 @@ type Case = (String, Value, changes::Change);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_components_read_the_extreme_values_of_every_kind() {
-    let w = World::without_components().await;
+    let w = World::with_only_the_api(Features::new(KubernetesVersion::NEWEST)).await;
     let seed = std::env::var("KEELSON_SEED").map_or(1, |seed| seed.parse().unwrap());
     let (mut rng, mut cases) = (StdRng::seed_from_u64(seed), Vec::new());
     for (collection, base) in kinds() {
@@ -168,7 +169,7 @@ async fn the_components_read_the_extreme_values_of_every_kind() {
 }
 
 async fn run_components_on(cases: &[Case]) {
-    let w = World::without_components().await;
+    let w = World::with_only_the_api(Features::new(KubernetesVersion::NEWEST)).await;
     let account = json!({"metadata": {"name": "default"}});
     send(&w, Method::POST, "/api/v1/namespaces/default/serviceaccounts", &account)
         .await
@@ -189,7 +190,10 @@ async fn run_components_on(cases: &[Case]) {
     }
     assert!(accepted >= cases.len() / 4, "{accepted} of {}", cases.len());
 
-    let options = keelson_controllers::Options::default();
+    let options = keelson_controllers::Options {
+        features: Features::new(KubernetesVersion::NEWEST),
+        ..Default::default()
+    };
     let metrics = options.metrics.clone();
     w.components(options);
     w.node("n1").await;
