@@ -20,11 +20,15 @@ func (w *world) session() *concurrency.Session {
 	return s
 }
 
+// scenarioTimeout bounds a scenario, which makes up to several hundred calls in a row.
+const scenarioTimeout = time.Minute
+
 func concurrencyPart(w *world) {
-	w.bounded(func(ctx context.Context) { mutexes(ctx, w) })
-	w.bounded(func(ctx context.Context) { elections(ctx, w) })
-	w.bounded(func(ctx context.Context) { memory(ctx, w) })
-	w.bounded(func(ctx context.Context) { recipes(ctx, w) })
+	for _, scenario := range []func(context.Context, *world){mutexes, elections, memory, recipes} {
+		ctx, cancel := context.WithTimeout(w.ctx, scenarioTimeout)
+		scenario(ctx, w)
+		cancel()
+	}
 }
 
 func mutexes(ctx context.Context, w *world) {
