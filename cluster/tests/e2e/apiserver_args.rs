@@ -22,7 +22,7 @@ pub fn remembered(c: &Cluster) {
     let file = c.dir.join("encryption.yaml");
     let encryption = format!("encryption-provider-config={}", file.display());
     refused(&[&encryption], "a restart would fail");
-    // Only a real start opens the audit log.
+    // Only a real start creates the audit log, so this passes the check and is rolled back.
     let policy = c.dir.join("policy.yaml");
     std::fs::write(
         &policy,

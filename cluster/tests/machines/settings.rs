@@ -37,7 +37,7 @@ fn change_and_stop() {
     pods(43);
     master.sh("keelson up --tls-san api.example --api-port 7443 --kube-apiserver-arg event-ttl=2h --disable ingress");
     master.sh("kubectl get --raw /readyz --tls-server-name api.example; kubectl config view | grep :7443");
-    // Only a real start opens the log.
+    // Only a real start creates the audit log, so this passes the check and is rolled back.
     master.sh("echo '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}' >/etc/policy");
     master.refuses(
         "keelson up --kube-apiserver-arg audit-policy-file=/etc/policy --kube-apiserver-arg audit-log-path=/proc/none",
