@@ -61,7 +61,7 @@ fn parse_each(bytes: &[u8], value_of: fn(Document) -> Result<Value, Error>) -> R
     }
     let mut values = Vec::new();
     for text in documents {
-        let located = |error| Error(format!("document {}: {error}", values.len() + 1));
+        let located = |Error(reason)| Error(format!("document {}: {reason}", values.len() + 1));
         let value = tree::build(&text, Scalars::Typed).and_then(value_of).map_err(located)?;
         values.extend(Some(value).filter(|value| !value.is_null()));
     }

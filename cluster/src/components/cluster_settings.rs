@@ -169,6 +169,10 @@ async fn waits_for_api_server(ctx: &Context, client: &Client, target: Kubernetes
             .parse::<u8>()
             .is_ok_and(|minor| minor < target.minor()),
         // An administrator may have closed that path, and then no wait would end.
-        Err(error) => error.code() != 403,
+        Err(error) if error.is_forbidden() => false,
+        Err(error) => {
+            tracing::warn!(%error, "read the API server's version");
+            true
+        }
     }
 }
