@@ -151,7 +151,7 @@ where
             let outcome = attempt.await;
             let conflict = match &outcome {
                 Err(Error::Behind) => true,
-                Err(Error::Client(e)) => e.is_conflict(),
+                Err(Error::Client(e)) => e.is_outdated() && !e.is_not_found(),
                 _ => false,
             };
             if conflict {

@@ -66,7 +66,7 @@ pub async fn evict_pod(api: &Api<SlimPod>, pod: &SlimPod, reason: &str, message:
         .await
     {
         Ok(_) => drop(delete_pod(api, pod).await?),
-        Err(error) if error.is_not_found() || error.is_conflict() => {}
+        Err(error) if error.is_outdated() => {}
         Err(error) => return Err(error.into()),
     }
     Ok(())
@@ -80,7 +80,7 @@ pub async fn delete_pod(api: &Api<SlimPod>, pod: &SlimPod) -> Result<bool, Error
     };
     match api.delete(pod.name(), &params).await {
         Ok(()) => Ok(true),
-        Err(e) if e.is_not_found() || e.is_conflict() => Ok(false),
+        Err(e) if e.is_outdated() => Ok(false),
         Err(e) => Err(e),
     }
 }

@@ -103,8 +103,8 @@ impl Controller {
         }});
         match self.patch_pod(pod, patch).await {
             Ok(_) => Ok(true),
-            // Gone, or (Conflict) another pod of the name.
-            Err(e) if e.is_not_found() || e.is_conflict() => Ok(false),
+            // Gone, or another pod of the name.
+            Err(e) if e.is_outdated() => Ok(false),
             Err(e) => Err(e),
         }
     }

@@ -134,7 +134,7 @@ impl Approver {
             .await
             .context(|| &doing)?
         {
-            Err(error) if error.is_not_found() || error.is_conflict() => Ok(Value::Null),
+            Err(error) if error.is_outdated() => Ok(Value::Null),
             response => response.context(|| &doing),
         }
     }

@@ -94,7 +94,7 @@ impl Reconcile for Marker {
             Ok(_) => self
                 .ctx
                 .event(&*pod, "Warning", "NodeNotReady", "Node is not ready".into()),
-            Err(error) if error.is_not_found() || error.is_conflict() => {}
+            Err(error) if error.is_outdated() => {}
             Err(error) => return Err(error.into()),
         }
         Ok(None)

@@ -159,7 +159,7 @@ impl Controller {
     async fn remove(&self, pod: &SlimPod, condition: Option<Value>) -> Result<(), Error> {
         let api = self.ctx.api_beside::<SlimPod>(pod);
         let name = pod.name();
-        let gone = |e: &keelson_client::Error| e.is_not_found() || e.is_conflict();
+        let gone = |e: &keelson_client::Error| e.is_outdated();
         if !is_terminal(pod) {
             let mut status = json!({"phase": "Failed", "observedGeneration": pod.metadata.generation});
             if let Some(c) = condition {

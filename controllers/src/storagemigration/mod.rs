@@ -175,7 +175,7 @@ impl Migrator {
             }
             match self.patch(&path, &json!({})).await {
                 // Whoever has deleted or written it meanwhile has done the work.
-                Err(error) if error.is_not_found() || error.is_conflict() => {}
+                Err(error) if error.is_outdated() => {}
                 patched => patched?,
             }
         }

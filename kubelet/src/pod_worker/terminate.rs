@@ -163,7 +163,7 @@ impl Worker {
         };
         match api.delete(pod.name(), &params).await {
             Ok(()) => true,
-            Err(e) if e.is_not_found() || e.is_conflict() => true,
+            Err(e) if e.is_outdated() => true,
             Err(e) => {
                 tracing::warn!(pod = pod.full_name(), error = %e, "delete the pod's API object");
                 false

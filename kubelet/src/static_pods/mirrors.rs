@@ -123,7 +123,7 @@ async fn delete(agent: &Agent, mirror: &Pod) -> Result<()> {
         .delete(mirror.name(), &params)
         .await
     {
-        Err(error) if error.is_not_found() || error.is_conflict() => Ok(()),
+        Err(error) if error.is_outdated() => Ok(()),
         result => result,
     }
 }

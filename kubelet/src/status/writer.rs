@@ -105,7 +105,7 @@ async fn write(
                     break;
                 }
                 // The pod is gone, or another one has its name.
-                Err(e) if e.is_not_found() || e.is_conflict() => {
+                Err(e) if e.is_outdated() => {
                     tracing::debug!(pod = name, error = %e, "the pod is gone: its status is not written");
                     done.send_replace((now.number, None));
                     break;

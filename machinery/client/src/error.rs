@@ -49,6 +49,17 @@ impl Error {
     pub fn is_invalid(&self) -> bool {
         self.reason() == "Invalid"
     }
+    /// Returns whether a write failed because its object is gone, has changed, or was replaced by one with another UID.
+    ///
+    /// A patch that names the wrong UID gets 422, where any other write gets 409.
+    pub fn is_outdated(&self) -> bool {
+        let Error::Api(status) = self else { return false };
+        let mut causes = status
+            .details
+            .iter()
+            .flat_map(|details| details.causes.iter().flatten());
+        self.is_not_found() || self.is_conflict() || causes.any(|cause| cause.field.as_deref() == Some("metadata.uid"))
+    }
     /// True when no answer came: the server may be down, or starting.
     pub fn is_transport(&self) -> bool {
         matches!(self, Error::Transport(_))

@@ -165,7 +165,7 @@ impl StatusWriter {
             shared.events.record(event).await;
         }
         let Err(error) = result else { return false };
-        if !error.is_not_found() && !error.is_conflict() {
+        if !error.is_outdated() {
             tracing::warn!(pod = pod.key(), %error, "write the status of a pod");
         }
         let mut state = self.state.lock();

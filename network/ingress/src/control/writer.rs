@@ -112,7 +112,8 @@ impl Writer<'_> {
         };
         self.failed = true;
         // The copy was out of date, or the namespace is going away.
-        if matches!(error.code(), 404 | 409) || error.to_string().contains("is being terminated") {
+        if matches!(error.code(), 404 | 409) || error.is_outdated() || error.to_string().contains("is being terminated")
+        {
             tracing::debug!(%method, path, %error, "a write of the ingress controller came too late");
         } else {
             tracing::warn!(%method, path, %error, "a write of the ingress controller failed; it will be retried");
