@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds a release for this machine's architecture, and prints its directory: the Debian package, a tarball, the
-# dependencies with their licences, install.sh and SHA256SUMS.
+# dependencies with their licences, install.sh, the files of static.sh and SHA256SUMS.
 # Usage: cluster/release.sh [DIR]
 # KEELSON_BINARY and KEELSON_TARGET are as for package.sh. KEELSON_GZIP_LEVEL is 9 unless it is set.
+# KEELSON_RELEASE_URL is where the directory will be served, which the index for setup-envtest must name.
 set -euo pipefail
 # shellcheck source=/dev/null
 . "$(dirname "$0")/lib.sh"
@@ -39,6 +40,8 @@ licences() {
   crates >"$work/crates"
   echo "Keelson $version for $arch contains these crates. Their licence texts follow, and last those of the console's libraries."
   echo "Where a choice is offered, as by RocksDB and Zstandard, the permissive licence is taken. SQLite is in the public domain."
+  echo "The static binary also contains the system's C and C++ libraries: $(dpkg-query -Wf '${Package} ${Version} ' libc6 libstdc++6)"
+  echo "They are under the LGPL 2.1 and the GCC Runtime Library Exception. cluster/static.sh links the binary with other versions."
   echo
   cut -f 1-3 "$work/crates"
   local name number dir file
@@ -47,6 +50,8 @@ licences() {
       printf '\n===== %s %s: %s\n\n%s\n' "$name" "$number" "$file" "$(<"$dir/$file")"
     done < <(find "$dir" -maxdepth 4 -type f \( -iname 'licen[cs]e*' -o -iname 'notice*' \) -printf '%P\n' | LC_ALL=C sort)
   done <"$work/crates"
+  printf '\n===== The C library\n\n'
+  cat /usr/share/common-licenses/LGPL-2.1
   printf '\n===== The console\n\n'
   cat "$KEELSON_ROOT/console/dist/licenses.txt"
 }
@@ -59,5 +64,6 @@ dpkg-deb --extract "$out/keelson_${version}_$arch.deb" "$work/tree"
 tar -C "$work/tree/usr" --sort=name --mtime="@$SOURCE_DATE_EPOCH" -c bin share |
   gzip -n "-${KEELSON_GZIP_LEVEL:-9}" >"$out/keelson_${version}_$arch.tar.gz"
 install -m 0755 "$KEELSON_ROOT/cluster/install.sh" "$out"
-(cd "$out" && sha256sum "keelson_${version}_"* licenses-* install.sh >SHA256SUMS)
+"$KEELSON_ROOT/cluster/static.sh" "$out" "${KEELSON_RELEASE_URL:-http://localhost:8000}"
+(cd "$out" && sha256sum keelson*"_${version}_"* envtest-releases-* licenses-* install.sh >SHA256SUMS)
 echo "$out" >&3

@@ -22,7 +22,7 @@ jobs:
       - name: Build
         run: |
           git config --global --add safe.directory "$PWD"
-          cluster/release.sh dist
+          KEELSON_RELEASE_URL=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME cluster/release.sh dist
       - name: Install it, and compare its version with the tag
         run: |
           dist/install.sh --no-start

@@ -13,6 +13,7 @@
 //! | `insight`, `trace` | what `keelson-insight` reads and records; spans |
 //! | `flow_control` | decides when and on which thread a request runs: priority and fairness, and the mechanisms beside it |
 //! | `audit`, `allocation`, `bootstrap` | the audit log; cluster IPs and node ports; a cluster's first objects |
+//! | `test_group` | the saves, resets and faults of a test cluster |
 
 // Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
 #![recursion_limit = "256"]
@@ -38,6 +39,7 @@ mod options;
 mod resource_metrics;
 mod server;
 mod service_resolver;
+pub mod test_group;
 pub mod tls;
 mod trace;
 pub use keelson_webhooks::{EgressNetwork, EgressSelector};

@@ -20,7 +20,8 @@ pub struct Options {
     pub tls_key: PathBuf,
     /// The versions and cipher suites of the port.
     pub tls: keelson_net::tls::Policy,
-    pub client_ca: PathBuf,
+    /// The CA of client certificates. Without one, no certificate identifies a user.
+    pub client_ca: Option<PathBuf>,
     /// Files of PEM keys: the first private key signs ServiceAccount tokens, all verify.
     pub service_account_keys: Vec<PathBuf>,
     /// `https://kubernetes.default.svc.cluster.local`

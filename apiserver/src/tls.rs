@@ -46,22 +46,20 @@ impl Tls {
     /// A sentence that names the file.
     pub fn open(options: &Options) -> Result<Self, String> {
         let front_proxy = options.access.front_proxy.clone().map(Arc::new);
-        let paths =
-            Vec::from_iter(std::iter::once(options.client_ca.clone()).chain(front_proxy.iter().map(|p| p.ca.clone())));
-        let (identity, policy, names) = (
-            IdentitySource::watch(&options.tls_cert, &options.tls_key)?,
-            options.tls.clone(),
-            paths.clone(),
-        );
+        let proxy_ca = front_proxy.iter().map(|proxy| &proxy.ca);
+        let paths: Vec<_> = options.client_ca.iter().chain(proxy_ca).cloned().collect();
+        let has_client_ca = options.client_ca.is_some();
+        let identity = IdentitySource::watch(&options.tls_cert, &options.tls_key)?;
+        let policy = options.tls.clone();
+        let names = paths.clone();
         let parse = move |files: &[Vec<u8>]| {
-            let read =
-                |at: usize| Some(Roots::from_pem(files.get(at)?).map_err(|e| format!("{}: {e}", names[at].display())));
-            Ok(Serving::new(
-                &policy,
-                identity.clone(),
-                read(0).transpose()?,
-                read(1).transpose()?,
-            ))
+            let mut roots = files
+                .iter()
+                .zip(&names)
+                .map(|(pem, path)| Roots::from_pem(pem).map_err(|error| format!("{}: {error}", path.display())));
+            let users = if has_client_ca { roots.next().transpose()? } else { None };
+            let proxies = roots.next().transpose()?;
+            Ok(Serving::new(&policy, identity.clone(), users, proxies))
         };
         Ok(Tls {
             files: Watched::open(paths, parse)?,
@@ -104,7 +102,7 @@ impl Serving {
 
     /// Who a chain from a handshake stands for at this moment.
     pub fn caller(&self, front_proxy: Option<&Arc<FrontProxy>>, chain: &[CertificateDer<'_>]) -> Caller {
-        if chain.is_empty() {
+        if chain.is_empty() || (self.users.is_none() && self.proxies.is_none()) {
             return Caller::default();
         }
         let nobody = Roots::default();

@@ -8,10 +8,10 @@ BUILD_MEMORY_MIB_MIN=3500
 cannot_run_containers() {
   cat >&2 <<END
 keelson: you cannot run containers on this machine: $1.
-A cluster needs root on Linux: in a virtual machine, on hardware, or in a container with --privileged.
+A cluster with real pods needs root on Linux: in a virtual machine, on hardware, or in a container with --privileged.
 These need only Rust and g++, and no privileges:
+  a cluster with simulated nodes     cargo build && target/debug/keelson test up
   the datastore, in place of etcd    cargo run -- kvstore --data-dir /tmp/keelson-datastore
-  the API server, without nodes      see docs/getting-started/without-root.md
   the tests of every component       cargo test --workspace
 END
   exit 1

@@ -27,6 +27,8 @@ fn main() -> ExitCode {
     keelson_allocator::limit_system_arenas();
     #[cfg(feature = "seeded-bugs")]
     keelson_bugs::planted();
+    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+    host::preflight::use_built_in_name_services();
     keelson_net::raise_open_files();
     host::preflight::complete_path();
     let code = commands::datastore().unwrap_or_else(|| match commands::run() {

@@ -22,6 +22,8 @@ const PLUMBING: &[(&str, &[&str])] = &[
     (r"x509_parser|rcgen|webpki", &["base/pki/"]),
     (r"serde_saphyr|granit_parser|serde_yaml", &["base/yaml/"]),
     (r"jsonwebtoken", &[]),
+    // This misses the response to a patch with another UID, which `Error::is_outdated` knows.
+    (r"is_not_found\(\) \|\| \w+\.is_conflict", &["machinery/client/src/"]),
     // `keelson_process::program` says why.
     (r"\.exec\(\)|execve", &["cluster/process/src/program.rs"]),
     (r"connect_with_connector", &["base/grpc/"]),
@@ -282,6 +284,25 @@ fn the_cluster_imports_only_downwards() {
 }
 
 #[test]
+fn only_the_test_commands_can_start_a_server_for_tests() {
+    for (pattern, place) in [
+        (r"TestGroup::start\(", "apiserver/src/server/mod.rs"),
+        (r"::start_for_tests\(", "cluster/test-cluster/src/lib.rs"),
+        (r"TestCluster::start\(", "cluster/src/operations/test_cluster/"),
+        (
+            r"operations::(\{[^}]*)?test_cluster|super::test_cluster",
+            "cluster/src/commands/test_cluster/",
+        ),
+    ] {
+        let files = occurrences(pattern);
+        assert!(
+            !files.is_empty() && files.iter().all(|file| file.starts_with(place)),
+            "{pattern} is in {files:?}"
+        );
+    }
+}
+
+#[test]
 fn plumbing_exists_once() {
     let mut wrong = Vec::new();
     for (pattern, places) in PLUMBING {
@@ -327,7 +348,6 @@ const QUEUES_WITHOUT_SHARES: &[(&str, &str)] = &[
     ("apiserver/kinds/src/objects/memory.rs", "only tests use it"),
     ("apiserver/src/flow_control/mod.rs", "fairness is turned off"),
     ("apiserver/storage/src/etcd3.rs", "one watch has it"),
-    ("apiserver/storage/src/memory.rs", "only tests use it"),
     ("apiserver/webhooks/src/endpoint.rs", "one slow webhook has it"),
     ("base/stdx/src/log_file.rs", "it only wakes a thread"),
     ("kubelet/src/server/spdy/session.rs", "one session has it"),
@@ -528,14 +548,15 @@ const API_READERS: &[(Trust, &[&str])] = &[
             "components/dns_objects.rs",
             "components/load_balancer.rs",
             "components/local_volumes.rs",
-            "components/manifests.rs",
             "components/monitoring/",
             "components/running.rs",
             "operations/convert.rs",
             "operations/join/tokens.rs",
+            "operations/manifests.rs",
             "operations/objects.rs",
             "operations/rollout/mod.rs",
             "operations/rotation.rs",
+            "operations/test_cluster/",
             "operations/upgrade/kubernetes/",
             "operations/upgrade/order.rs",
         ],

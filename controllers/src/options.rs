@@ -36,6 +36,9 @@ pub struct Options {
     pub node_startup_grace_period: Duration,
     /// How fast the pods of failed nodes are evicted.
     pub node_eviction: NodeEviction,
+    /// How long a deleted namespace is left alone. Creations that were admitted just before reach the store in this
+    /// time, and `kubectl delete -f` still finds the objects that follow the Namespace in its file.
+    pub namespace_grace_period: Duration,
     /// Terminated pods kept before pod GC deletes the oldest; 0 or less keeps all.
     pub terminated_pod_gc_threshold: i64,
     /// The authorities that sign CertificateSigningRequests.
@@ -105,6 +108,7 @@ impl Default for Options {
             node_monitor_grace_period: Duration::from_secs(50),
             node_startup_grace_period: Duration::from_secs(60),
             node_eviction: NodeEviction::default(),
+            namespace_grace_period: Duration::from_secs(5),
             terminated_pod_gc_threshold: 12_500,
             signing: Signing::all(None),
             service_account_key_file: None,

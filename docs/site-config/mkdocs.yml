@@ -56,6 +56,9 @@ nav:
       - docs/getting-started/without-root.md
       - docs/getting-started/from-k3s.md
   - Guides:
+      - Test your software:
+          - docs/guides/test-clusters.md
+          - docs/guides/envtest.md
       - Run a cluster:
           - docs/guides/cluster.md
           - docs/guides/configuration.md

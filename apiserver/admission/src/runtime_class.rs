@@ -25,6 +25,17 @@ impl RuntimeClass {
         let Some(name) = pod["spec"]["runtimeClassName"].as_str() else {
             return Ok(Value::Null);
         };
+        // Upstream's own client refuses to look these names up.
+        let faults = keelson_machinery::names::path_segment(name, false);
+        if name.is_empty() {
+            return Err(ApiError::new(500, "", "resource name may not be empty"));
+        } else if !faults.is_empty() {
+            return Err(ApiError::new(
+                500,
+                "",
+                format!("invalid resource name {name:?}: [{}]", faults.join(" ")),
+            ));
+        }
         let found = stored_object(&self.objects, "node.k8s.io", "runtimeclasses", "", name).await?;
         found.ok_or_else(|| r.forbidden(pod, &format!("pod rejected: RuntimeClass {name:?} not found")))
     }

@@ -148,6 +148,32 @@ fn drop_config_source(object: &mut Value, old: &Value) {
     }
 }
 
+/// Validates a node's list of features, whose names look like `MyFeature/subFeature`.
+fn declared_features(features: &Field, errors: &mut Errors) {
+    const NAME_BYTES_MAX: usize = 253;
+    let is_word =
+        |word: &str| word.starts_with(char::is_alphabetic) && word.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    let mut previous = None;
+    for feature in features.items() {
+        let name = feature.text();
+        if previous == Some(name) {
+            feature.duplicate(errors);
+        } else if previous > Some(name) {
+            feature.invalid("list must be sorted alphabetically", errors);
+        }
+        previous = Some(name);
+        let rule = if name.len() > NAME_BYTES_MAX {
+            "must be no more than 253 characters"
+        } else if !name.starts_with(char::is_uppercase) || !name.split('/').all(is_word) {
+            "must start with an UpperCamelCase segment, with subsequent segments separated by '/' (e.g., MyFeature or \
+             MyFeature/mySubFeature), and contain only alphanumeric characters and slashes"
+        } else {
+            continue;
+        };
+        feature.invalid(&format!("invalid feature name {name:?}: {rule}"), errors);
+    }
+}
+
 impl Strategy for Node {
     /// A kubelet registers with its status.
     fn prepare_for_create(&self, _c: &Context<'_>, object: &mut Value) {
@@ -176,6 +202,7 @@ impl Strategy for Node {
                 resource_names::amount(name, &amounts.at(name), e);
             }
         }
+        declared_features(&status.at("declaredFeatures"), e);
         let ranges = spec.at("podCIDRs");
         ranges.items().for_each(|range| ip::valid_range(&range, e));
         let parsed: Vec<_> = ranges

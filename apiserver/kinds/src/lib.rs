@@ -200,7 +200,16 @@ pub fn prepare_for_create(c: &Context<'_>, object: &mut Value) {
 pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
     let s = c.resource.strategy();
     if let Some(id) = c.resource.type_id() {
+        // Upstream checks no gate for this field in a write of the status.
+        let is_node_status = c.subresource == "status" && c.resource.is("", "nodes");
+        let declared_features = object["status"]
+            .get("declaredFeatures")
+            .filter(|_| is_node_status)
+            .cloned();
         gated::drop_disabled(id, object, Some(old), &c.features);
+        if let Some(declared_features) = declared_features {
+            object["status"]["declaredFeatures"] = declared_features;
+        }
     }
     s.prepare_for_update(c, object, old);
 }

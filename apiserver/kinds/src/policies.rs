@@ -41,8 +41,12 @@ impl Strategy for Policy {
         let status = root.at("status");
         for entry in status.at("typeChecking").at("expressionWarnings").items() {
             entry.at("warning").not_empty(errors);
-            if entry.at("fieldRef").text().trim().is_empty() {
-                entry.at("fieldRef").required("", errors);
+            let reference = entry.at("fieldRef");
+            let path = reference.text().trim();
+            if path.is_empty() {
+                reference.required("", errors);
+            } else if let Err(why) = crate::json_path::JsonPath::parse(path) {
+                reference.invalid_as(&path.into(), &format!("invalid JSONPath: {why}"), errors);
             }
         }
         conditions::validate(&status.at("conditions"), errors);

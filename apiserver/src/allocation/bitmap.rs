@@ -2,6 +2,7 @@
 //! big-endian number whose bit `n` stands for the range's port `n`.
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use keelson_kinds::stored::keys;
 use keelson_machinery::codec;
 use keelson_machinery::schema::{self, TypeId};
@@ -87,6 +88,11 @@ impl Bitmap {
             Some(kv) => Ok((decode(&kv.value)?, kv.mod_revision)),
             None => Ok((Ports::new(), 0)),
         }
+    }
+
+    /// Returns the key and the value with which these ports would be stored.
+    pub fn stored_form(&self, ports: &Ports) -> Result<(Bytes, Bytes), ApiError> {
+        Ok((KEY.into(), encode(ports, self.range)?.into()))
     }
 
     /// Stores what `edit` makes of the ports, and returns those that it added.

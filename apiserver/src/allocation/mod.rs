@@ -10,7 +10,8 @@ pub(crate) mod repair;
 
 use crate::registry::{Registry, WriteRequest};
 use addresses::{Addresses, Owner};
-use bitmap::{Bitmap, Ports};
+use bitmap::Bitmap;
+pub(crate) use bitmap::Ports;
 use futures::future::BoxFuture;
 use keelson_kinds::service::{Family, settle_families};
 use keelson_kinds::{Kind, names};
@@ -24,7 +25,7 @@ use std::sync::Arc;
 pub struct Allocators {
     /// The primary family comes first.
     families: Vec<Family>,
-    ports: Bitmap,
+    pub(crate) ports: Bitmap,
 }
 
 impl Allocators {

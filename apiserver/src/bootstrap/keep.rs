@@ -15,13 +15,13 @@ use tokio_util::sync::CancellationToken;
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until `stop`. `client_ca` is the file of the clients' authority.
-pub async fn run(objects: Arc<dyn Objects>, options: Options, client_ca: PathBuf, stop: CancellationToken) {
+pub async fn run(objects: Arc<dyn Objects>, options: Options, client_ca: Option<PathBuf>, stop: CancellationToken) {
     let mut gone = match resource("", "v1", "namespaces") {
         Ok(namespaces) => objects.watch(namespaces).await.ok(),
         Err(_) => None,
     };
     loop {
-        let done = all(&objects, &options, &client_ca).await;
+        let done = all(&objects, &options, client_ca.as_deref()).await;
         if let Err(error) = done {
             tracing::warn!(%error, "look after the server's own objects");
         }
@@ -45,14 +45,18 @@ async fn deletion(changes: &mut Option<tokio::sync::mpsc::Receiver<Change>>) {
     std::future::pending().await
 }
 
-async fn all(objects: &Arc<dyn Objects>, options: &Options, client_ca: &Path) -> Result<(), ApiError> {
+async fn all(objects: &Arc<dyn Objects>, options: &Options, client_ca: Option<&Path>) -> Result<(), ApiError> {
     ensure(objects, namespaces()?).await?;
     ensure_service(&**objects, options, Occasion::Upkeep).await?;
     let proxies = match &options.front_proxy {
         Some((proxy, _)) => Some((proxy, read(&proxy.ca).await?)),
         None => None,
     };
-    trust(objects, &read(client_ca).await?, proxies).await
+    let client_ca = match client_ca {
+        Some(path) => read(path).await?,
+        None => Vec::new(),
+    };
+    trust(objects, &client_ca, proxies).await
 }
 
 async fn read(path: &Path) -> Result<Vec<u8>, ApiError> {
@@ -81,7 +85,7 @@ async fn trust(
     if let Some((proxy, pem)) = proxies {
         proxies::add(&mut data, proxy, &pem);
     }
-    if map["data"].as_object() == Some(&data) {
+    if data.is_empty() || map["data"].as_object() == Some(&data) {
         return Ok(());
     }
     map["data"] = data.into();

@@ -92,7 +92,10 @@ fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
                 "value": value, "description": description, "preemptionPolicy": "PreemptLowerPriority"}),
         });
     }
-    let mut data = serde_json::Map::from_iter([("client-ca-file".to_owned(), options.client_ca.clone().into())]);
+    let mut data = serde_json::Map::new();
+    if !options.client_ca.is_empty() {
+        data.insert("client-ca-file".into(), options.client_ca.clone().into());
+    }
     if let Some((proxy, pem)) = &options.front_proxy {
         proxies::add(&mut data, proxy, pem.as_bytes());
     }

@@ -2,6 +2,7 @@
 
 use super::{Catalogue, Group, Version};
 use crate::aggregation::Remote;
+use crate::test_group;
 use keelson_api_common::computed;
 use keelson_kinds::{Kind, Name, crd};
 use keelson_upstream::Features;
@@ -66,12 +67,21 @@ pub fn built_in_priority(group: &str, version: &str) -> Option<Priority> {
     })
 }
 
+fn priority_of_kind(kind: &Kind) -> Priority {
+    if kind.group == test_group::GROUP {
+        return COMPUTED_PRIORITY;
+    }
+    built_in_priority(&kind.group, &kind.version).unwrap_or(CUSTOM_PRIORITY)
+}
+
 #[derive(Default)]
 pub struct Sources {
     /// They select the built-in kinds.
     pub features: Features,
     /// Of definitions.
     pub custom: Vec<Arc<Kind>>,
+    /// The kinds of `test.keelson.io`, which no other source can serve.
+    pub test_kinds: Vec<Arc<Kind>>,
     /// Of APIServices with a Service.
     pub remote: Vec<Arc<Remote>>,
     /// The groups and versions that the server computes, where no other source has them.
@@ -83,14 +93,15 @@ impl Sources {
     pub fn catalogue(&self) -> Catalogue {
         let mut groups: BTreeMap<Name, Vec<(Priority, Version)>> = BTreeMap::new();
         let built_in: Vec<&Arc<Kind>> = keelson_kinds::served(&self.features).collect();
-        for kind in built_in.into_iter().chain(&self.custom) {
+        let custom = self.custom.iter().filter(|kind| kind.group != test_group::GROUP);
+        for kind in built_in.into_iter().chain(custom).chain(&self.test_kinds) {
             let versions = groups.entry(kind.group.clone()).or_default();
             match versions.iter_mut().find(|(_, v)| v.name == kind.version) {
                 // A definition cannot replace what is built in.
                 Some((_, v)) if v.kinds.iter().any(|k| k.plural == kind.plural) => {}
                 Some((_, v)) => v.kinds.push(kind.clone()),
                 None => versions.push((
-                    built_in_priority(&kind.group, &kind.version).unwrap_or(CUSTOM_PRIORITY),
+                    priority_of_kind(kind),
                     Version {
                         name: kind.version.clone(),
                         kinds: vec![kind.clone()],
@@ -100,7 +111,7 @@ impl Sources {
                 )),
             }
         }
-        for remote in &self.remote {
+        for remote in self.remote.iter().filter(|remote| remote.group != test_group::GROUP) {
             let versions = groups.entry(remote.group.clone().into()).or_default();
             // An APIService decides, whatever is served here under the same name.
             versions.retain(|(_, v)| v.name != remote.version);

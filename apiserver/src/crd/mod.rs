@@ -25,7 +25,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-fn kind() -> Result<&'static Arc<Kind>, ApiError> {
+pub(crate) fn kind() -> Result<&'static Arc<Kind>, ApiError> {
     keelson_kinds::require("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 }
 
@@ -68,6 +68,11 @@ impl Definitions {
             .ok_or_else(|| ApiError::internal("the API server has stopped"))?
             .caught_up()
             .await
+    }
+
+    /// Returns the kind of each definition, in the version that its objects are stored in.
+    pub(crate) fn stored_kinds(&self) -> Vec<Arc<Kind>> {
+        self.all().iter().filter_map(|entry| entry.stored.clone()).collect()
     }
 
     fn all(&self) -> Vec<Arc<Entry>> {

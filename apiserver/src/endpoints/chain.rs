@@ -1,10 +1,12 @@
 //! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
-//! flow control with the deadline, authorization. `crate::flow_control` explains what may hold a request back.
+//! flow control with the deadline, authorization, and in a test cluster its Faults.
+//! `crate::flow_control` explains what may hold a request back.
 
-use super::{Api, Peer, compression, impersonate, metrics, pretty, resources, respond};
+use super::{Api, Peer, compression, faults, impersonate, metrics, pretty, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
 use crate::flow_control::{QueueReport, heavy};
+use crate::test_group::faults::Candidate;
 use crate::trace;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -221,6 +223,7 @@ impl FilterChain<'_> {
             user,
             tenant,
             permit.is_long_list(),
+            peer.connection.is_none(),
             request,
         );
         permit.run(Box::pin(self.span.scope(handler))).await
@@ -263,9 +266,10 @@ async fn authorize_and_dispatch(
     user: UserInfo,
     tenant: String,
     is_long_list: bool,
+    is_from_component: bool,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    let info = &*info;
+    let info = &info;
     Span::child("authorization")
         .around(api.authorize(info.attributes(user.clone())))
         .await?;
@@ -284,9 +288,19 @@ async fn authorize_and_dispatch(
         api.flow_control.wait_for_list_turn().await;
     }
     let cause = trace::causes::for_kubelet(info, &user);
-    let mut response = trace::handler(&request, info)
-        .around(api.dispatch(info, user, request))
-        .await?;
+    let test_group = api.registry.test_group.get().filter(|_| faults::applies_to(info));
+    let candidate = test_group.map(|_| Candidate {
+        info: info.clone(),
+        user: user.name.clone(),
+        is_from_component,
+    });
+    let handler = pin!(trace::handler(&request, info).around(api.dispatch(info, user, request)));
+    let mut response = match test_group.zip(candidate) {
+        Some((group, candidate)) => {
+            Box::pin(faults::filter(api.registry.clone(), group.clone(), candidate, handler)).await?
+        }
+        None => handler.await?,
+    };
     if let Some(cause) = cause {
         response.headers_mut().extend(cause);
     }

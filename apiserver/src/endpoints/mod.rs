@@ -11,6 +11,7 @@ mod connect;
 mod console;
 mod discovery;
 mod document_cache;
+mod faults;
 mod health;
 mod impersonate;
 mod insight;
@@ -175,6 +176,13 @@ impl Api {
             Route::Computed(resource) => {
                 let headers = request.into_parts().0.headers;
                 return resource_metrics::serve(&self.resource_metrics, resource, info, &headers).await;
+            }
+            Route::Objects(_) if crate::test_group::is_download(info) => {
+                let group = self.registry.test_group.get().ok_or_else(route::no_route)?;
+                return Ok(respond::stream(
+                    "application/x-ndjson",
+                    group.download(&self.registry, &info.name)?,
+                ));
             }
             Route::Objects(kind) => kind,
         };

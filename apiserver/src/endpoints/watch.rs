@@ -30,6 +30,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
+const PROTOBUF_STREAM: &str = "application/vnd.kubernetes.protobuf;stream=watch";
 /// The unused capacity that an encoded event may keep.
 const SPARE_BYTES_MAX: usize = 8 << 10;
 
@@ -201,16 +202,30 @@ impl Framer {
     }
 
     fn tree(&self, name: &str, value: &Value) -> Result<Bytes, ApiError> {
-        if self.wanted.encoding == Encoding::Protobuf
-            && let Some(enveloped) = respond::proto(value)?
-        {
-            return Ok(proto_frame(name, &enveloped));
-        }
-        let mut out = format!("{{\"type\":\"{name}\",\"object\":").into_bytes();
-        codec::value_to_json(value, &mut out);
-        out.extend_from_slice(b"}\n");
-        Ok(out.into())
+        event_from_tree(self.wanted.encoding, name, value)
     }
+}
+
+fn event_from_tree(encoding: Encoding, name: &str, value: &Value) -> Result<Bytes, ApiError> {
+    if encoding == Encoding::Protobuf
+        && let Some(enveloped) = respond::proto(value)?
+    {
+        return Ok(proto_frame(name, &enveloped));
+    }
+    let mut out = format!("{{\"type\":\"{name}\",\"object\":").into_bytes();
+    codec::value_to_json(value, &mut out);
+    out.extend_from_slice(b"}\n");
+    Ok(out.into())
+}
+
+/// Returns the event that ends a watch of this content type with an error. A batched watch has no such event.
+pub(super) fn error_event(content_type: &http::HeaderValue, error: &ApiError) -> Option<Result<Bytes, ApiError>> {
+    let encoding = match content_type.to_str().ok()? {
+        PROTOBUF_STREAM => Encoding::Protobuf,
+        "application/json" => Encoding::Json,
+        _ => return None,
+    };
+    Some(event_from_tree(encoding, "ERROR", &error.to_status()))
 }
 
 /// Four bytes of length, big-endian, then the event.
@@ -272,7 +287,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
     }));
     response.extensions_mut().insert(backlog);
     let content_type = match wanted.encoding {
-        Encoding::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
+        Encoding::Protobuf => PROTOBUF_STREAM,
         _ => "application/json",
     };
     response

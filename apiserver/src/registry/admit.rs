@@ -5,6 +5,11 @@ use keelson_admission::Operation;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
 
+/// Returns whether admission sees a write. A broken webhook must not prevent the reset that removes it.
+fn passes_admission(request: &WriteRequest) -> bool {
+    !request.internal && request.resource.group != crate::test_group::GROUP
+}
+
 impl Registry {
     /// Returns whether a webhook or a policy changed the object. Then its metadata must be checked again.
     pub(super) async fn mutate(
@@ -14,7 +19,7 @@ impl Registry {
         object: &mut Value,
         old: Option<&Value>,
     ) -> Result<bool, ApiError> {
-        match self.admission.get().filter(|_| !ask.internal) {
+        match self.admission.get().filter(|_| passes_admission(ask)) {
             Some(chain) => chain.mutate(&admission_request(ask, operation, old), object).await,
             None => Ok(false),
         }
@@ -27,7 +32,7 @@ impl Registry {
         object: &Value,
         old: Option<&Value>,
     ) -> Result<(), ApiError> {
-        match self.admission.get().filter(|_| !ask.internal) {
+        match self.admission.get().filter(|_| passes_admission(ask)) {
             Some(chain) => chain.validate(&admission_request(ask, operation, old), object).await,
             None => Ok(()),
         }

@@ -9,7 +9,7 @@ use keelson_trace::{Context, Span};
 
 /// What a write replaces. The default is no object.
 #[derive(Default)]
-pub(super) struct Base {
+pub(crate) struct Base {
     pub revision: Revision,
     pub bytes: Bytes,
 }
@@ -26,7 +26,16 @@ impl Current {
 impl Registry {
     /// Replaces `base` with `new`, or deletes it, unless another write has come between.
     pub(super) async fn commit(&self, ask: &WriteRequest, base: Base, new: Option<Bytes>) -> Result<Guarded, Error> {
-        let (key, expected) = (ask.key(), base.revision);
+        match self.test_group.get() {
+            Some(group) => Box::pin(group.commit(self, ask, base, new)).await,
+            None => self.store(ask, base, new).await,
+        }
+    }
+
+    /// Does the work of [`Registry::commit`]. Only a test cluster has steps around it.
+    pub(crate) async fn store(&self, ask: &WriteRequest, base: Base, new: Option<Bytes>) -> Result<Guarded, Error> {
+        let key = ask.key();
+        let expected = base.revision;
         let has_waited = heavy::wait_to_store(new.as_ref().map_or(0, Bytes::len)).await;
         // A write that fails its guard takes as much of the datastore's log as one that succeeds.
         if has_waited

@@ -2,6 +2,7 @@
 
 use super::{Registry, WriteRequest, Written, managed_fields, put_bytes, size};
 use crate::allocation::Reservation;
+use crate::test_group;
 use keelson_admission::Operation;
 use keelson_kinds::stored;
 
@@ -120,14 +121,27 @@ impl Registry {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
         }
         ask.warnings.add(r.strategy().warnings(&context, &object, None));
+        test_group::validate(self, ask, &object, None)?;
         self.admit(ask, Operation::Create, &object, None).await?;
         // Only now: upstream's store refuses it, so whatever else is wrong is told first.
-        if !matches!(meta::resource_version(&object), "" | "0") {
-            return Err(ApiError::bad_request(
+        let sent_version = meta::resource_version(&object).to_owned();
+        if !ask.dry_run && !matches!(sent_version.as_str(), "" | "0") {
+            return Err(ApiError::new(
+                500,
+                "",
                 "resourceVersion should not be set on objects to be created",
             ));
         }
         stored::set_gvk(r, &mut object);
+        if let Some(group) = self
+            .test_group
+            .get()
+            .filter(|_| test_group::is_reset(r) && !ask.dry_run)
+        {
+            return Box::pin(group.clone().reset(self, ask, object))
+                .await
+                .map(Written::Tree);
+        }
         let bytes = stored::encode(r, object).await?;
         if ask.dry_run {
             let (taken, _) = self.storage.get(&ask.key()).await.map_err(super::storage_error)?;
@@ -135,6 +149,9 @@ impl Registry {
                 Some(_) => Err(ApiError::already_exists(&r.group, &r.plural, &ask.name)),
                 None => Written::read(r, bytes.into(), 0).await?.into_tree(r).map(|mut o| {
                     meta::unset(&mut o, "resourceVersion");
+                    if !sent_version.is_empty() {
+                        meta::set(&mut o, "resourceVersion", sent_version);
+                    }
                     Written::Tree(o)
                 }),
             };
@@ -157,6 +174,11 @@ fn check_metadata(ask: &WriteRequest, object: &mut Value) -> Result<(), ApiError
         meta::unset(object, field);
     }
     if meta::name(object).is_empty() && meta::generate_name(object).is_empty() {
+        // Upstream invents a name for this one kind.
+        if r.is("", "limitranges") {
+            meta::set(object, "name", uuid::Uuid::new_v4().to_string());
+            return Ok(());
+        }
         let missing = FieldError::required("metadata.name", "name or generateName is required");
         return Err(ApiError::invalid(&r.group, &r.kind, "", &[missing]));
     }

@@ -22,7 +22,7 @@ pub(crate) mod size;
 mod update;
 
 use caches::CustomCaches;
-use commit::Base;
+pub(crate) use commit::Base;
 use keelson_api_common::Warnings;
 use keelson_kinds::stored;
 pub use keelson_kinds::stored::Written;
@@ -131,6 +131,8 @@ pub struct Registry {
     pub(crate) metrics: keelson_metrics::Registry,
     admission: OnceLock<keelson_admission::Chain>,
     pub(crate) journal: OnceLock<Arc<keelson_insight::history::Journal>>,
+    /// Only the server of a test cluster has it.
+    pub(crate) test_group: OnceLock<Arc<crate::test_group::TestGroup>>,
     event_ttl: Duration,
     stop: CancellationToken,
 }
@@ -176,6 +178,7 @@ impl Registry {
             metrics,
             admission: OnceLock::new(),
             journal: OnceLock::new(),
+            test_group: OnceLock::new(),
             event_ttl,
             stop,
         })

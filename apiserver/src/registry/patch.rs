@@ -158,6 +158,8 @@ impl Registry {
         if !is_scale {
             return self.write(ask, current, after, patch.is_apply()).await;
         }
+        // The UID is no precondition of a patch, and nothing reads it from a Scale.
+        meta::set(&mut after, "uid", meta::uid(before));
         match self.update_scale(ask, &after, patch.is_apply()).await {
             Err(e) if e.reason == "Conflict" => Ok(None),
             outcome => outcome.map(|scale| Some(Written::Tree(scale))),
@@ -185,6 +187,7 @@ impl Registry {
             meta::set(&mut object, "name", ask.name.as_str());
         }
         check_name(ask, &object)?;
+        meta::unset(&mut object, "resourceVersion");
         let object = self.create_owned(ask, object, true).await?;
         Ok(Updated { object, created: true })
     }

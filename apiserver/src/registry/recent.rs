@@ -72,7 +72,7 @@ impl Registry {
     }
 
     /// An object for admission, which upstream too takes from a cache. It starts the cache's load, and does not wait for it.
-    pub(super) fn known(&self, kind: &Arc<Kind>, namespace: &str, name: &str) -> Option<Arc<Object>> {
+    pub(crate) fn known(&self, kind: &Arc<Kind>, namespace: &str, name: &str) -> Option<Arc<Object>> {
         let (key, cacher) = (keys::object(kind, namespace, name), self.cacher(kind).ok()?);
         cacher.loaded().now_or_never()?.ok()?;
         cacher.peek(key.as_bytes(), self.own_writes.last(key.as_bytes()))

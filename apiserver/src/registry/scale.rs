@@ -100,6 +100,7 @@ impl Registry {
         for _ in 0..RACE_RETRIES_MAX {
             let current = self.current(&main).await?.ok_or_else(|| ask.not_found())?;
             let (mut scale, old) = (scale.clone(), scale_to_change(&ask.resource, &current.value)?);
+            super::update::check_uid(ask, &scale, meta::uid(&old))?;
             if !owned {
                 managed_fields::record(ask, Some(&old), &mut scale).await?;
             }

@@ -34,7 +34,9 @@ impl Registry {
         let mut cached = self.cached(ask).filter(|kv| wanted == kv.mod_revision.to_string());
         for _ in 0..RACE_RETRIES_MAX {
             let Some(current) = self.current_or(ask, cached.take()).await? else {
-                if strategy.allow_create_on_update() && ask.subresource.is_empty() && wanted.is_empty() {
+                if strategy.allow_create_on_update() && ask.subresource.is_empty() {
+                    check_uid(ask, &object, "")?;
+                    meta::unset(&mut object, "resourceVersion");
                     self.authorize_create(ask).await?;
                     let object = self.create(ask, object).await?;
                     return Ok(Updated { object, created: true });
@@ -47,6 +49,7 @@ impl Registry {
                 false => object.clone(),
             };
             check_namespace(ask, &mut new)?;
+            check_uid(ask, &new, meta::uid(&current.value))?;
             if !is_conditional {
                 if !strategy.allow_unconditional_update() {
                     let e =
@@ -95,7 +98,7 @@ impl Registry {
         let (r, old) = (&*ask.resource, &current.value);
         // An unconditional update is one of what is there now.
         meta::set(&mut new, "resourceVersion", current.revision.to_string());
-        keep_system_fields(ask, &mut new, old)?;
+        keep_system_fields(&mut new, old);
         keelson_kinds::default(r, &mut new);
         size::check(&new, Some(old)).await?;
         if !owned {
@@ -105,7 +108,7 @@ impl Registry {
         // Admission first: what it adds must not escape the strategy (upstream: rest.DefaultUpdatedObjectInfo).
         if self.mutate(ask, Operation::Update, &mut new, Some(old)).await? {
             check_namespace(ask, &mut new)?;
-            keep_system_fields(ask, &mut new, old)?;
+            keep_system_fields(&mut new, old);
         }
         managed_fields::after_admission(ask, entries, &mut new);
         keelson_kinds::default(r, &mut new);
@@ -127,6 +130,7 @@ impl Registry {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
         }
         ask.warnings.add(r.strategy().warnings(&context, &new, Some(old)));
+        crate::test_group::validate(self, ask, &new, Some(old))?;
         self.admit(ask, Operation::Update, &new, Some(old)).await?;
         stored::set_gvk(r, &mut new);
         managed_fields::settle(r, old, &mut new)?;
@@ -158,34 +162,38 @@ pub(super) fn check_name(ask: &WriteRequest, object: &Value) -> Result<(), ApiEr
     }
 }
 
-/// Fields that only the server writes.
-fn keep_system_fields(ask: &WriteRequest, new: &mut Value, old: &Value) -> Result<(), ApiError> {
-    let (had, has) = (meta::uid(old), meta::uid(new));
-    if !has.is_empty() && has != had {
-        let key = String::from_utf8_lossy(&ask.key()).into_owned();
-        let key = key.trim_start_matches(keys::ROOT.trim_end_matches('/'));
-        return Err(ask.conflict(&format!(
-            "StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {has}, UID in object meta: {had}"
-        )));
+/// Checks the UID in the body of a PUT, which is a precondition. `stored_uid` is empty if there is no object.
+pub(super) fn check_uid(request: &WriteRequest, object: &Value, stored_uid: &str) -> Result<(), ApiError> {
+    let sent_uid = meta::uid(object);
+    if sent_uid.is_empty() || sent_uid == stored_uid {
+        return Ok(());
     }
-    for field in [
-        "uid",
-        "creationTimestamp",
-        "deletionTimestamp",
-        "deletionGracePeriodSeconds",
-        "generation",
-    ] {
-        match old["metadata"].get(field) {
-            Some(v) if !v.is_null() => meta::set(new, field, v.clone()),
-            // Nobody deletes by an update: validation says so.
-            _ if field == "deletionTimestamp" => {}
-            _ => {
-                meta::unset(new, field);
-            }
+    let key = String::from_utf8_lossy(&request.key()).into_owned();
+    let key = key.trim_start_matches(keys::ROOT.trim_end_matches('/'));
+    Err(request.conflict(&format!(
+        "StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {sent_uid}, UID in object meta: {stored_uid}"
+    )))
+}
+
+/// Restores the fields that only the server writes. It leaves those changes in place that validation must refuse.
+fn keep_system_fields(new: &mut Value, old: &Value) {
+    let restored_fields = [
+        ("uid", meta::uid(new).is_empty()),
+        ("creationTimestamp", true),
+        ("deletionTimestamp", meta::deletion_timestamp(old).is_some()),
+        (
+            "deletionGracePeriodSeconds",
+            new["metadata"]["deletionGracePeriodSeconds"].is_null(),
+        ),
+        ("generation", true),
+    ];
+    for (field, _) in restored_fields.into_iter().filter(|(_, is_restored)| *is_restored) {
+        match &old["metadata"][field] {
+            Value::Null => drop(meta::unset(new, field)),
+            value => meta::set(new, field, value.clone()),
         }
     }
     meta::unset(new, "selfLink");
-    Ok(())
 }
 
 /// Whether nothing holds a deleted object any more (upstream: registry.ShouldDeleteDuringUpdate).

@@ -10,6 +10,7 @@ use crate::endpoints::{Api, Peer, StoreTrouble};
 use crate::flow_control::fairness;
 use crate::options::Options;
 use crate::registry::Registry;
+use crate::test_group::{TestControls, TestGroup};
 use crate::tls::{Caller, Tls};
 use crate::{bootstrap, connection, trace};
 use async_trait::async_trait;
@@ -84,7 +85,7 @@ impl Server {
     /// The future is boxed here, so that the server is compiled with this crate and not with each that starts one.
     #[inline(never)]
     pub fn start(options: Options, storage: Arc<dyn Storage>) -> BoxFuture<'static, start::Result<Server>> {
-        Box::pin(Self::open(options, storage, None))
+        Box::pin(Self::open(options, storage, None, None))
     }
 
     /// As [`Server::start`], on `listener` instead of `options.listen`. While the caller keeps a clone of it, clients
@@ -95,13 +96,25 @@ impl Server {
         storage: Arc<dyn Storage>,
         listener: std::net::TcpListener,
     ) -> BoxFuture<'static, start::Result<Server>> {
-        Box::pin(Self::open(options, storage, Some(listener)))
+        Box::pin(Self::open(options, storage, Some(listener), None))
+    }
+
+    /// Starts the server of a test cluster, which also serves [`test_group`](crate::test_group).
+    #[inline(never)]
+    pub fn start_for_tests(
+        options: Options,
+        storage: Arc<dyn Storage>,
+        listener: std::net::TcpListener,
+        controls: TestControls,
+    ) -> BoxFuture<'static, start::Result<Server>> {
+        Box::pin(Self::open(options, storage, Some(listener), Some(controls)))
     }
 
     async fn open(
         options: Options,
         storage: Arc<dyn Storage>,
         listener: Option<std::net::TcpListener>,
+        test_controls: Option<TestControls>,
     ) -> start::Result<Server> {
         let stop = CancellationToken::new();
         let guard = stop.clone().drop_guard();
@@ -115,6 +128,10 @@ impl Server {
             .map_err(|e| failed("ask for the listener's address")(&e))?;
         let tls = Tls::open(&options).map_err(|e| failed("set up TLS")(&e))?;
         let api = Arc::new(compose(&options, storage.clone(), &stop).await?);
+        if let Some(controls) = test_controls.clone() {
+            let started = TestGroup::start(&api, &options, controls).await;
+            started.map_err(|error| store_failed("serve test.keelson.io")(&error))?;
+        }
         let tasks = TaskTracker::new();
         crate::insight::start(&api, &options, &storage, &tasks, &stop)
             .await
@@ -156,13 +173,14 @@ impl Server {
         });
         // Clients have waited in the listener's queue until now, so none is refused by a server that is not ready.
         let connections = TaskTracker::new();
-        connections.spawn(serve(
-            listener,
-            Arc::new(tls),
-            api.clone(),
-            connections.clone(),
-            stop.clone(),
-        ));
+        let serving = serve(listener, Arc::new(tls), api.clone(), connections.clone(), stop.clone());
+        let draining = api.registry.draining.clone();
+        connections.spawn(async move {
+            if let Some(controls) = test_controls {
+                draining.run_until_cancelled(controls.ready.cancelled()).await;
+            }
+            serving.await;
+        });
         guard.disarm();
         Ok(Server {
             api,
@@ -266,7 +284,7 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
         version: options.features.version(),
         advertise: options.advertise,
         service_cidrs: options.service_cidrs.clone(),
-        client_ca: read(&options.client_ca)?,
+        client_ca: options.client_ca.as_deref().map(read).transpose()?.unwrap_or_default(),
         front_proxy,
     };
     let objects = registry.objects();

@@ -60,6 +60,8 @@ pub struct Options {
     pub address_types: Vec<String>,
     /// Whether the server offers the kubelets' figures as `metrics.k8s.io` while no APIService claims that API.
     pub serves_resource_metrics: bool,
+    /// Whether the nodes are simulated, so that there is no kubelet to call.
+    pub are_nodes_simulated: bool,
 }
 
 impl Default for Options {
@@ -69,6 +71,7 @@ impl Default for Options {
             ca: None,
             address_types: node::ADDRESS_TYPES.map(str::to_owned).to_vec(),
             serves_resource_metrics: false,
+            are_nodes_simulated: false,
         }
     }
 }
@@ -77,6 +80,7 @@ impl Default for Options {
 pub struct Streaming {
     objects: Arc<dyn Objects>,
     address_types: Vec<String>,
+    are_nodes_simulated: bool,
     tls: tls::Tls,
     egress: Egress,
     places: Places,
@@ -96,6 +100,7 @@ impl Streaming {
             objects,
             egress,
             address_types: options.address_types.clone(),
+            are_nodes_simulated: options.are_nodes_simulated,
             tls: tls::Tls::new(options)?,
             tunnels: machines::Tunnels::new(stop.clone()),
             places: Places::new(stop),

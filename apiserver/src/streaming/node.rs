@@ -18,7 +18,13 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 impl Streaming {
     fn kubelet(&self, node: &Value) -> Result<Backend, ApiError> {
-        let (mut backend, name) = (locate(node, &self.address_types)?, keelson_machinery::meta::name(node));
+        let name = keelson_machinery::meta::name(node);
+        if self.are_nodes_simulated {
+            return Err(ApiError::bad_request(format!(
+                "the node {name} is simulated: its pods run no process, so they have no logs, shells or ports"
+            )));
+        }
+        let mut backend = locate(node, &self.address_types)?;
         backend.tunnel = self.tunnels.get(name);
         // No master can check the address of such a node, so its certificate has only its name.
         if backend.tunnel.is_some() {

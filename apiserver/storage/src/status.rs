@@ -20,7 +20,7 @@ impl From<Error> for ApiError {
         match e {
             Error::Compacted => ApiError::gone("The resourceVersion for the provided list is too old."),
             Error::Future => too_large(0, 0),
-            Error::TooLarge => ApiError::new(413, "RequestEntityTooLarge", "etcdserver: request is too large"),
+            Error::TooLarge => ApiError::new(500, "", "etcdserver: request is too large"),
             Error::Unavailable(_) => {
                 let mut e = ApiError::new(503, "ServiceUnavailable", e.to_string());
                 e.details = Some(json!({"retryAfterSeconds": 1}));

@@ -339,7 +339,7 @@ impl Cluster {
             tls: Default::default(),
             tls_cert: at("server.pem"),
             tls_key: at("server.key"),
-            client_ca: at("ca.pem"),
+            client_ca: Some(at("ca.pem")),
             service_account_keys: vec![at("sa.key")],
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
             service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],

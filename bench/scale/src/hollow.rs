@@ -1,4 +1,5 @@
-//! Hollow nodes, and what they count together.
+//! Hollow nodes, and what they count together. Each sends the reports of `keelson-simulation`, with the connection and
+//! the watches of a real worker.
 
 use crate::Result;
 use crate::connection::{Connection, MERGE_PATCH, STRATEGIC_PATCH, Server, Write};
@@ -7,6 +8,7 @@ use crate::stream::{self, after};
 use crate::watches::{self, Watch};
 use ipnet::Ipv4Net;
 use keelson_bench_load::histogram::Histogram;
+use keelson_simulation::node_status;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
@@ -166,7 +168,7 @@ impl Node {
         let metadata = json!({"name": self.name, "ownerReferences": [owner]});
         self.write(Write::create(
             LEASES,
-            &json!({"metadata": metadata, "spec": objects::renewal(&self.name)}),
+            &json!({"metadata": metadata, "spec": node_status::lease_spec(&self.name)}),
         ))
         .await;
         self.write(Write::create(
@@ -229,7 +231,7 @@ impl Node {
     async fn beat(self: Arc<Self>) {
         sleep(LEASE_PERIOD.mul_f64(self.rack.phase)).await;
         loop {
-            let renewal = json!({"spec": objects::renewal(&self.name)});
+            let renewal = json!({"spec": node_status::lease_spec(&self.name)});
             let renewal = Write::patch(format!("{LEASES}/{}", self.name), MERGE_PATCH, &{ renewal });
             self.write(renewal).await;
             self.fleet.renewals.fetch_add(1, Relaxed);

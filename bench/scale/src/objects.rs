@@ -1,6 +1,8 @@
 //! The objects of the load, about as large as those of a real cluster.
 
 use jiff::Timestamp;
+use keelson_simulation::node_status;
+use keelson_simulation::pod_status::{self, Situation};
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
 
@@ -8,10 +10,6 @@ use std::net::Ipv4Addr;
 pub const GUARDED: &str = "guarded";
 pub const ZONES: usize = 3;
 const IMAGE: &str = "localhost/bench/web:1.27.3";
-
-fn now() -> String {
-    format!("{:.0}", Timestamp::now())
-}
 
 fn digest() -> String {
     format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
@@ -27,7 +25,6 @@ pub fn node_address(number: usize) -> Ipv4Addr {
 }
 
 pub fn node(name: &str, number: usize) -> Value {
-    let room = json!({"cpu": "16", "memory": "64Gi", "ephemeral-storage": "200Gi", "pods": "110"});
     let image = |n: u64| {
         let names = [
             format!("localhost/bench/app-{n}@sha256:{n:064x}"),
@@ -35,45 +32,18 @@ pub fn node(name: &str, number: usize) -> Value {
         ];
         json!({"names": names, "sizeBytes": n << 24})
     };
-    json!({
-        "metadata": {"name": name, "labels": {
-            "kubernetes.io/hostname": name, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64",
-            "beta.kubernetes.io/os": "linux", "beta.kubernetes.io/arch": "amd64",
-            "topology.kubernetes.io/zone": format!("zone-{}", number % ZONES), "hollow": "true",
-        }},
-        "status": {
-            "capacity": room, "allocatable": room, "conditions": node_conditions(),
-            "addresses": [{"type": "InternalIP", "address": node_address(number)}, {"type": "Hostname", "address": name}],
-            "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}},
-            "images": Vec::from_iter((1..=15).map(image)),
-            "nodeInfo": {
-                "machineID": digest()[..32], "systemUUID": digest()[..36], "bootID": digest()[..36],
-                "kernelVersion": "6.1.0-37-amd64", "osImage": "Debian GNU/Linux 12 (bookworm)", "architecture": "amd64",
-                "containerRuntimeVersion": "containerd://2.1.4", "kubeletVersion": "v1.35.4", "operatingSystem": "linux",
-            },
-        },
-    })
+    let mut node = node_status::node(name, node_address(number), &Default::default());
+    node["metadata"]["labels"]["topology.kubernetes.io/zone"] = format!("zone-{}", number % ZONES).into();
+    node["metadata"]["labels"]["hollow"] = "true".into();
+    node["status"]["images"] = (1..=15).map(image).collect();
+    node["status"]["conditions"] = node_conditions();
+    node
 }
 
+/// Returns the conditions of a node's report, in which only the time of the heartbeat changes.
 pub fn node_conditions() -> Value {
-    let condition = |(kind, status): (&str, &str)| {
-        json!({"type": kind, "status": status, "reason": format!("Kubelet{kind}"), "lastHeartbeatTime": now(),
-            "message": "the hollow node reports its status", "lastTransitionTime": "2026-01-01T00:00:00Z"})
-    };
-    json!(
-        [
-            ("MemoryPressure", "False"),
-            ("DiskPressure", "False"),
-            ("PIDPressure", "False"),
-            ("Ready", "True")
-        ]
-        .map(condition)
-    )
-}
-
-/// The spec of a node's Lease.
-pub fn renewal(node: &str) -> Value {
-    json!({"holderIdentity": node, "leaseDurationSeconds": 40, "renewTime": format!("{:.6}", Timestamp::now())})
+    const HEALTHY_SINCE: Timestamp = Timestamp::constant(1_767_225_600, 0);
+    node_status::healthy_conditions(HEALTHY_SINCE).into()
 }
 
 fn resources() -> Value {
@@ -116,19 +86,16 @@ pub fn policy() -> Value {
 
 /// The patch of a pod's status once it runs.
 pub fn running(address: Ipv4Addr, node: usize) -> Value {
-    let (now, host) = (now(), node_address(node));
-    let condition = |kind| json!({"type": kind, "status": "True", "observedGeneration": 1, "lastTransitionTime": now});
-    let conditions = ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady"].map(condition);
-    json!({"status": {
-        "phase": "Running", "observedGeneration": 1, "startTime": now, "conditions": conditions,
-        "podIP": address, "podIPs": [{"ip": address}], "hostIP": host, "hostIPs": [{"ip": host}],
-        "containerStatuses": [{
-            "name": "web", "ready": true, "started": true, "restartCount": 0, "state": {"running": {"startedAt": now}},
-            "image": IMAGE, "imageID": format!("localhost/bench/web@sha256:{:064x}", u128::MAX / 977),
-            "containerID": format!("containerd://{}", digest()),
-            "resources": resources(), "allocatedResources": resources()["requests"],
-            "user": {"linux": {"uid": 0, "gid": 0, "supplementalGroups": [0]}},
-            "volumeMounts": [{"name": "cache", "mountPath": "/var/cache/web"}],
-        }],
-    }})
+    // All pods of the load are alike, so that no node has to decode its pods.
+    let mut pod = workload("", "")["spec"]["template"].take();
+    pod["metadata"] = json!({"uid": digest(), "generation": 1});
+    let pod_address = address.to_string();
+    let host_address = node_address(node).to_string();
+    let situation = Situation {
+        pod_address: Some(&pod_address),
+        host_address: Some(&host_address),
+        now: Timestamp::now(),
+        ..Situation::default()
+    };
+    json!({"status": pod_status::report(&pod, &situation).status})
 }

@@ -7,8 +7,9 @@ pub const SETTINGS: &str = "Each setting is both a flag and a key in config.yaml
     value is shown in brackets can be given without one: that turns a switch on, and resets any other setting to its \
     default, unless the setting keeps its value or cannot be changed.";
 
-const GROUPS: [(&str, &str); 8] = [
+const GROUPS: [(&str, &str); 9] = [
     ("Run a cluster", "up down restart config images upgrade"),
+    ("Run a cluster for a test", "test"),
     ("Use a cluster", "kubectl kubeconfig console crictl ctr"),
     ("Add and remove machines", "token join leave convert"),
     (

@@ -21,6 +21,7 @@ mod recover;
 mod reference;
 mod rotate;
 mod status;
+mod test_cluster;
 mod token;
 mod tools;
 mod up;
@@ -57,6 +58,9 @@ enum Command {
     Down(down::DownArgs),
     /// Restart the cluster's process, which reads its configuration again. Containers keep running
     Restart(NameArgs),
+    /// Run a cluster with simulated nodes, or stand in for envtest. It needs neither root nor containers
+    #[command(subcommand)]
+    Test(Box<test_cluster::Command>),
     /// Create, list and delete the tokens with which machines join the cluster
     Token(token::TokenArgs),
     /// Join this machine to a cluster with the line that `keelson token create` prints, or repair a node
@@ -204,6 +208,10 @@ enum ImagesCommand {
 pub fn run() -> Result<()> {
     let mut command = help::grouped(Cli::command());
     let arguments = keelson_standalone::command_line(std::env::args_os().collect());
+    if let Some(version) = keelson_standalone::requested_version(&arguments) {
+        println!("{version}");
+        return Ok(());
+    }
     let matches = command.try_get_matches_from_mut(explain::separate_kind_and_name(arguments));
     if let Ok(matches) = &matches {
         crate::state::config::shown_flags::record_command_line(&command, matches);
@@ -227,6 +235,7 @@ pub fn run() -> Result<()> {
             version::print(output);
             Ok(())
         }
+        Command::Test(command) => test_cluster::run(*command),
         Command::Token(args) => token::run(&args),
         Command::Join(args) => join::run(&args),
         Command::Config(args) => config::run(&args),

@@ -46,6 +46,7 @@ pub struct UpArgs {
 
 pub fn run(args: &UpArgs) -> Result<()> {
     let layout = &Layout::new(&args.name.name)?;
+    preflight::container_privileges()?;
     if args.foreground {
         return run_in_foreground(layout, args);
     }

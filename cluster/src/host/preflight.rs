@@ -29,6 +29,21 @@ pub fn complete_path() {
     }
 }
 
+/// Keeps a static binary from loading the modules that `nsswitch.conf` names, which belong to another C library.
+#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+pub fn use_built_in_name_services() {
+    unsafe extern "C" {
+        fn __nss_configure_lookup(
+            database: *const std::ffi::c_char,
+            services: *const std::ffi::c_char,
+        ) -> std::ffi::c_int;
+    }
+    for (database, services) in [(c"hosts", c"files dns"), (c"passwd", c"files"), (c"group", c"files")] {
+        // SAFETY: both are C strings that live for ever. It fails only for a database that does not exist.
+        unsafe { __nss_configure_lookup(database.as_ptr(), services.as_ptr()) };
+    }
+}
+
 /// Where a program of the PATH is.
 pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
@@ -65,6 +80,23 @@ pub fn root() -> Result<()> {
     Err(Failure::new(
         "this command must run as root, because it uses the cluster's files and processes on this machine; run it with sudo",
     ))
+}
+
+/// Fails unless this process may create containers, and then names what can run instead.
+pub fn container_privileges() -> Result<()> {
+    use rustix::thread::CapabilitySet;
+    let needed = CapabilitySet::SYS_ADMIN | CapabilitySet::NET_ADMIN;
+    let reason = match root() {
+        Err(failure) => failure.to_string(),
+        Ok(()) if rustix::thread::capabilities(None).is_ok_and(|sets| !sets.effective.contains(needed)) => {
+            "root lacks CAP_SYS_ADMIN or CAP_NET_ADMIN here, as in an unprivileged container, so it cannot run pods"
+                .into()
+        }
+        Ok(()) => return Ok(()),
+    };
+    Err(Failure::new(format!(
+        "{reason}. `keelson test up` needs no privileges, and starts a cluster with simulated nodes"
+    )))
 }
 
 /// Kernel features, tried rather than guessed from a version.

@@ -4,6 +4,7 @@
 //! Where there is nothing for it to act on, it is taken with a warning.
 
 pub mod apiserver;
+mod command_line;
 mod common_flags;
 pub mod configuration;
 mod controller_manager;
@@ -21,45 +22,17 @@ mod unsupported_flags;
 mod upstream_tests;
 
 pub use apiserver::ApiserverArgs;
+pub use command_line::{NAMES, command_line, requested_version};
 pub use controller_manager::ControllerManagerArgs;
 pub use scheduler::SchedulerArgs;
 
 use keelson_client::{Config, Connection, Kubeconfig};
-use keelson_controllers::MANAGER;
 use keelson_stdx::failure::{Context, Failure, Result};
-use std::ffi::OsString;
-use std::path::Path;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// How long the work has to end after a signal: the Lease is given up last.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Names under which this program is that component.
-pub const NAMES: [&str; 5] = ["kube-apiserver", MANAGER, "kube-proxy", "kube-scheduler", "kubelet"];
-
-/// The command line with the component as its subcommand, where the program was started under a component's name.
-pub fn command_line(mut args: Vec<OsString>) -> Vec<OsString> {
-    let name = args.first().and_then(|program| Path::new(program).file_name());
-    if let Some(name) = name
-        .filter(|n| NAMES.iter().any(|known| n == known))
-        .map(OsString::from)
-    {
-        args.insert(1, name);
-    }
-    if args.get(1).is_some_and(|command| command == MANAGER) {
-        args.iter_mut().for_each(normalize);
-    }
-    args
-}
-
-/// Upstream takes `_` for `-` in the name of a flag, and documents `--concurrent_rc_syncs` so.
-fn normalize(arg: &mut OsString) {
-    if let Some(flag) = arg.to_str().filter(|text| text.starts_with("--")) {
-        let (name, value) = flag.split_at(flag.find('=').unwrap_or(flag.len()));
-        *arg = (name.replace('_', "-") + value).into();
-    }
-}
 
 /// The API server that `--kubeconfig` and `--master` name, or else the one of the pod.
 pub fn client_config(kubeconfig: &Option<String>, master: &Option<String>) -> Result<Connection> {
@@ -135,21 +108,4 @@ pub enum Component {
     Apiserver(Box<ApiserverArgs>),
     ControllerManager(Box<ControllerManagerArgs>),
     Scheduler(Box<SchedulerArgs>),
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_name_of_the_program_is_the_subcommand() {
-        let line = |args: &[&str]| command_line(args.iter().map(OsString::from).collect());
-        assert_eq!(
-            line(&["/usr/bin/kube-scheduler", "--config=x"]),
-            ["/usr/bin/kube-scheduler", "kube-scheduler", "--config=x"]
-        );
-        assert_eq!(line(&["keelson", "up"]), ["keelson", "up"]);
-        assert_eq!(line(&["kubeadm"]), ["kubeadm"]);
-        assert_eq!(line(&[]), [""; 0]);
-    }
 }

@@ -13,10 +13,12 @@ pub enum Verdict {
     Only(&'static [&'static str], &'static str),
     /// Taken with a warning.
     Idle(&'static str),
+    /// Any value but this one is accepted with a warning.
+    Unless(&'static str, &'static str),
     Missing(&'static str),
 }
 
-use Verdict::{Idle, Missing, Only};
+use Verdict::{Idle, Missing, Only, Unless};
 
 /// Whether the flag is a switch, which may stand without a value.
 pub type Row = (&'static str, bool, Verdict);
@@ -55,6 +57,8 @@ impl<T: Flags> FromArgMatches for Others<T> {
                 continue;
             }
             let refused = |why: &str| Error::raw(ErrorKind::InvalidValue, format!("--{name}: {why}\n"));
+            let given = matches.get_many::<String>(name).into_iter().flatten();
+            let last_value = given.last().map_or("", String::as_str);
             match verdict {
                 // An empty value is upstream's default, and asks for nothing.
                 Missing(_)
@@ -64,13 +68,10 @@ impl<T: Flags> FromArgMatches for Others<T> {
                         .flatten()
                         .all(String::is_empty) => {}
                 Missing(why) => return Err(refused(why)),
-                Idle(why) => warnings.push(format!("--{name} has no effect: {why}")),
-                Only(values, why) => {
-                    let given = matches.get_many::<String>(name).into_iter().flatten();
-                    if let Some(other) = given.into_iter().find(|v| !values.contains(&v.as_str())) {
-                        return Err(refused(&format!("{other:?} is not possible: {why}")));
-                    }
-                }
+                Unless(value, _) if last_value == *value => {}
+                Idle(why) | Unless(_, why) => warnings.push(format!("--{name} has no effect: {why}")),
+                Only(values, _) if values.contains(&last_value) => {}
+                Only(_, why) => return Err(refused(&format!("{last_value:?} is not possible: {why}"))),
             }
         }
         Ok(Others {

@@ -2,10 +2,7 @@
 //!
 //! The tests are here because this crate sees all five components. Only the last needs a network.
 
-use crate::kube_proxy::KubeProxyArgs;
-use crate::kubelet::KubeletArgs;
-use crate::{ApiserverArgs, ControllerManagerArgs, SchedulerArgs, fields};
-use clap::{Args, Command};
+use crate::fields;
 use keelson_machinery::tree::{items, strings, text};
 use keelson_machinery::{meta, resources, schema};
 use keelson_upstream::facts::{self, Fact, StatusLine};
@@ -131,13 +128,7 @@ fn every_plugin_controller_and_runtime_call_is_built_or_has_a_status() {
 
 #[test]
 fn every_flag_and_configuration_key_is_known() {
-    let commands = [
-        ApiserverArgs::augment_args(Command::new("kube-apiserver")),
-        ControllerManagerArgs::augment_args(Command::new("kube-controller-manager")),
-        SchedulerArgs::augment_args(Command::new("kube-scheduler")),
-        KubeletArgs::augment_args(Command::new("kubelet")),
-        KubeProxyArgs::augment_args(Command::new("kube-proxy")),
-    ];
+    let commands = crate::NAMES.map(|name| crate::command_line::component(name).unwrap());
     assert_covered("flags", |name| {
         let (component, flag) = name.split_once('/').unwrap();
         let command = commands.iter().find(|command| command.get_name() == component);

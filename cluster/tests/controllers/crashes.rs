@@ -101,7 +101,7 @@ async fn deployment(w: &World) {
 
 async fn job(w: &World) {
     let mut template = template("j", "v1");
-    template["metadata"]["annotations"] = json!({"test/ends": "Succeeded"});
+    template["metadata"]["annotations"] = json!({"test.keelson.io/behavior": "exit: 0"});
     template["spec"]["restartPolicy"] = "Never".into();
     let job = json!({"metadata": {"name": "j"}, "spec": {"completions": 3, "parallelism": 2, "template": template}});
     w.objects::<Job>().create(job).await;

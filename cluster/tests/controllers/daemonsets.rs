@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 /// The template of an image. The pods of `broken` never become ready.
 fn template(image: &str) -> Value {
     json!({"metadata": {"labels": {"app": "agent"},
-            "annotations": (image == "broken").then(|| json!({"test/ends": "Running"}))},
+            "annotations": (image == "broken").then(|| json!({"test.keelson.io/behavior": "never-ready"}))},
         "spec": {"containers": [{"name": "c", "image": image, "command": ["sh", "-c", "a && b"]}]}})
 }
 

@@ -1,6 +1,6 @@
 use crate::jobs::{ended, job};
 use crate::typed::Objects;
-use crate::world::{GRACE, World, now, until};
+use crate::world::{GRACE, World, until};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Namespace, Node, Pod, Service, ServiceAccount};
@@ -143,16 +143,16 @@ async fn jobs_complete_fail_and_expire() {
     let w = World::with_node("n1").await;
     let jobs = w.objects::<Job>();
     let ending = |name: &str, ends: &str, mut spec: Value| {
-        spec["template"] = json!({"metadata": {"annotations": {"test/ends": ends}},
+        spec["template"] = json!({"metadata": {"annotations": {"test.keelson.io/behavior": ends}},
             "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "v1"}]}});
         json!({"metadata": {"name": name}, "spec": spec})
     };
     let many = json!({"completions": 5, "parallelism": 2});
-    jobs.create(ending("good", "Succeeded", many)).await;
+    jobs.create(ending("good", "exit: 0", many)).await;
     let indexed = json!({"completions": 3, "parallelism": 3, "completionMode": "Indexed"});
-    jobs.create(ending("indexed", "Succeeded", indexed)).await;
-    jobs.create(ending("bad", "Failed", json!({"backoffLimit": 0}))).await;
-    jobs.create(ending("short", "Succeeded", json!({"ttlSecondsAfterFinished": 0})))
+    jobs.create(ending("indexed", "exit: 0", indexed)).await;
+    jobs.create(ending("bad", "exit: 1", json!({"backoffLimit": 0}))).await;
+    jobs.create(ending("short", "exit: 0", json!({"ttlSecondsAfterFinished": 0})))
         .await;
     let s = ended(&jobs, "good", "Complete").await;
     assert_eq!((s.succeeded, s.failed, s.active), (Some(5), None, None));
@@ -297,10 +297,7 @@ async fn a_silent_node_is_unknown_tainted_and_its_pods_move() {
     })
     .await;
     // n1's kubelet is back: its taints go.
-    w.heartbeat("n1");
-    let ready = json!({"status": {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTime": now()}]}});
-    let patch = Patch::Strategic(ready);
-    nodes.patch_status("n1", &patch).await;
+    w.simulate("n1");
     until("n1 has no taints", || async {
         let n = nodes.get("n1").await;
         n.spec?.taints.is_none_or(|t| t.is_empty()).then_some(())

@@ -3,7 +3,6 @@ use crate::world::{World, until};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
-use keelson_client::Patch;
 use keelson_client::api::Object;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -57,7 +56,7 @@ fn manager(turn: usize, kubeconfig: &Path) -> Child {
 /// Go escapes `&`, `<` and `>` in revisions. Pods after version 1 stay unready until the test releases them.
 fn template(version: usize) -> Value {
     json!({"metadata": {"labels": {"version": version.to_string()},
-            "annotations": (version > 1).then(|| json!({"test/ends": "Running"}))},
+            "annotations": (version > 1).then(|| json!({"test.keelson.io/behavior": "never-ready"}))},
         "spec": {"tolerations": [{"operator": "Exists"}], "containers": [{"name": "c", "image": "app",
             "command": ["sh", "-c", "a <in && b >out"], "ports": [{"containerPort": 80}]}]}})
 }
@@ -183,10 +182,10 @@ async fn a_handover_restarts_no_pod_and_adds_no_revision() {
             change_all(&w, json!({"revisionHistoryLimit": 10 + turn})).await;
             assert_eq!(inventory(&w).await, before, "turn {turn}");
             ever.extend(before);
-            let ready = Patch::Strategic(json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}));
+            let ready = json!({"metadata": {"annotations": {"test.keelson.io/behavior": null}}});
             for pod in pods.iter().filter(|pod| !is_ready(pod)) {
                 let name = pod["metadata"]["name"].as_str().unwrap();
-                w.objects::<Pod>().patch_status(name, &ready).await;
+                w.objects::<Pod>().merge(name, ready.clone()).await;
             }
         }
     }

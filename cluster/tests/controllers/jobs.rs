@@ -156,6 +156,11 @@ async fn an_evicted_pod_is_replaced_once_it_has_failed_and_does_not_count() {
         "podFailurePolicy": {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}});
     jobs.create(job("j", spec)).await;
     let name = running(&pods, "job-name=j", 1).await[0].name().to_owned();
+    pods.merge(
+        &name,
+        json!({"metadata": {"annotations": {keelson_simulation::MANUAL_ANNOTATION: "true"}}}),
+    )
+    .await;
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
     let _: Value = pods.0.create_subresource(&name, "eviction", &eviction).await.unwrap();
     let waiting = until("the pod terminates", || async {

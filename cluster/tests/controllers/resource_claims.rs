@@ -43,7 +43,7 @@ async fn claims_are_created_reserved_and_freed_with_their_pod() {
     assert_eq!(claims.get("", "/items").await.as_array().unwrap().len(), 2);
 
     pods.await_phase("p", "Running").await;
-    // The hollow kubelet may repeat its report.
+    // The simulated node may repeat its report.
     crate::world::until("the claims are freed", async || {
         pods.patch("p/status", json!({"status": {"phase": "Succeeded"}})).await;
         let freed = claims.get("shared", "/metadata/finalizers").await == Value::Null;

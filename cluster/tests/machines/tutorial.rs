@@ -20,12 +20,22 @@ fn shell_blocks(page: &str) -> impl Iterator<Item = &str> {
 fn without_root() {
     let lab = Lab::new();
     let machine = lab.add("one");
-    let script: String = shell_blocks(include_str!("../../../docs/getting-started/without-root.md")).collect();
+    let pages = [
+        include_str!("../../../docs/guides/test-clusters.md"),
+        include_str!("../../../docs/getting-started/without-root.md"),
+    ];
+    let mut script: String = pages.into_iter().flat_map(shell_blocks).collect();
+    script += "keelson up 2>&1 | grep 'keelson test up'";
     // The user may be unable to enter the directories that the binaries are in.
     machine.sh("install -d -o nobody /run/trial; cp $(command -v keelson) $(command -v kubectl) /run/trial");
     let as_nobody = "setpriv --reuid nobody --regid nogroup --clear-groups \
-        env --chdir /run/trial HOME=/run/trial PATH=/run/trial:/usr/bin:/bin bash -euc";
-    let command: Vec<&str> = as_nobody.split_whitespace().chain([script.as_str()]).collect();
+        env --chdir /run/trial HOME=/run/trial TMPDIR=/run/trial PATH=/run/trial:/usr/bin:/bin bash -euc";
+    let without_network = ["unshare", "--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "-"];
+    let command: Vec<&str> = without_network
+        .into_iter()
+        .chain(as_nobody.split_whitespace())
+        .chain([script.as_str()])
+        .collect();
     let output = machine.run(&command);
     assert!(output.contains("kube-system"), "{output}");
 }

@@ -2,7 +2,7 @@
 # docs/getting-started/from-k3s.md as it stands, from a release. Only the proxy can resolve and reach the registry.
 packages tinyproxy-bin curl openssl
 registry=$(unpacked docker-registry)/docker-registry
-RELEASE=$(KEELSON_BINARY=$KEELSON_BIN KEELSON_TARGET=${work:?} KEELSON_GZIP_LEVEL=1 DPKG_DEB_COMPRESSOR_TYPE=none "$KEELSON_ROOT/cluster/release.sh")
+RELEASE=$(KEELSON_BINARY=$KEELSON_BIN KEELSON_STATIC_BINARY=$KEELSON_BIN KEELSON_TARGET=${work:?} KEELSON_GZIP_LEVEL=1 DPKG_DEB_COMPRESSOR_TYPE=none "$KEELSON_ROOT/cluster/release.sh")
 export RELEASE registry
 grep -q '^===== librocksdb-sys .*rocksdb/LICENSE.Apache' "$RELEASE"/licenses-*.txt
 KEELSON_BIN='' machines one two edge:2 outside:3

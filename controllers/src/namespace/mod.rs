@@ -20,20 +20,19 @@ use std::time::{Duration, Instant};
 const FINALIZER: &str = "kubernetes";
 /// Objects that remain are counted up to this.
 const LIST_ITEMS_MAX: u32 = 500;
-/// When to look again for objects that others finalize (upstream: 15 s, here sooner at first by backoff).
-const REMAINING_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause between two checks for objects that others finalize.
 const REMAINING_PAUSE_MAX: Duration = Duration::from_secs(15);
-/// How long a deleted namespace is left alone, as upstream. Creates that were admitted just before reach the store in
-/// this time, and `kubectl delete -f` still finds the objects that follow the Namespace in its file.
-const GRACE_PERIOD: Duration = Duration::from_secs(5);
-/// The events within this time share one look at their namespace.
-const EVENT_BATCH: Duration = Duration::from_millis(200);
+/// The events within a 25th of the grace period share one check of their namespace, and so do those within this time.
+const EVENT_BATCH_MIN: Duration = Duration::from_millis(4);
 /// Kinds of one namespace that are emptied at the same time.
 const KINDS_AT_ONCE: usize = 8;
 
 struct Controller {
     client: Client,
     namespaces: Store<Namespace>,
+    grace_period: Duration,
+    /// The first pause between two checks for objects that others finalize.
+    first_pause: Duration,
     /// The uid of each deleted namespace, and when its deletion was first seen here, by name.
     deleted: Mutex<HashMap<String, (String, Instant)>>,
 }
@@ -42,11 +41,13 @@ pub async fn run(ctx: Context) {
     let namespaces = ctx.factory.informer::<Namespace>();
     let pods = ctx.factory.informer::<SlimPod>();
     let queue = WorkQueue::<String>::new("namespace");
+    let grace_period = ctx.options.namespace_grace_period;
+    let event_batch = EVENT_BATCH_MIN.max(grace_period / 25);
     let q = queue.clone();
     namespaces.on_event(move |e| {
         let n = e.object();
         if matches!(e, Event::Deleted(_)) || n.is_deleting() {
-            q.add_after(key(&n.metadata), EVENT_BATCH);
+            q.add_after(key(&n.metadata), event_batch);
         }
     });
     // The last pod to go opens the way for the rest.
@@ -56,13 +57,15 @@ pub async fn run(ctx: Context) {
             && let Some(ns) = &p.metadata.namespace
             && store.get(ns).is_some_and(|n| n.is_deleting())
         {
-            q.add_after(ns.clone(), EVENT_BATCH);
+            q.add_after(ns.clone(), event_batch);
         }
     });
     namespaces.wait_synced().await;
     let c = Controller {
         client: ctx.client.clone(),
         namespaces: namespaces.store(),
+        grace_period,
+        first_pause: event_batch * 5,
         deleted: Mutex::default(),
     };
     serve(&ctx, &queue, c).await;
@@ -147,7 +150,7 @@ impl Controller {
         let known = deleted.get(ns.name()).filter(|(uid, _)| uid == ns.uid());
         let since = known.map_or_else(Instant::now, |(_, since)| *since);
         deleted.insert(ns.name().to_owned(), (ns.uid().to_owned(), since));
-        GRACE_PERIOD.checked_sub(since.elapsed())
+        self.grace_period.checked_sub(since.elapsed())
     }
 
     /// Longer the longer it takes, so that a namespace stuck on a foreign finalizer costs little.
@@ -158,7 +161,7 @@ impl Controller {
             .as_ref()
             .map_or(0, |t| Timestamp::now().as_second().saturating_sub(t.0.as_second()));
         let age = Duration::from_secs(u64::try_from(since).unwrap_or(0));
-        (age / 10).clamp(REMAINING_PAUSE, REMAINING_PAUSE_MAX)
+        (age / 10).max(self.first_pause).min(REMAINING_PAUSE_MAX)
     }
 
     /// Pods go first (KEP-5080): what protects them, NetworkPolicies say, stays until they are gone.

@@ -95,6 +95,11 @@ impl Survey<'_> {
         if ready["status"] != "True" {
             let since = text(&ready["lastHeartbeatTime"]);
             let problem = match text(&ready["status"]) {
+                "Unknown" if node["metadata"]["annotations"]["test.keelson.io/power"] == "off" => subject.critical(
+                    "NodeUnreachable",
+                    format!("is simulated, and has been switched off since {since}"),
+                    format!("Switch it on: `keelson test node on {}`", subject.name),
+                ),
                 "Unknown" => subject.critical(
                     "NodeUnreachable",
                     format!("has stopped reporting; its last status is of {since}"),

@@ -193,9 +193,9 @@ fn with_claims(spec: &Field) -> Option<Value> {
         return Some(template);
     }
     let volume = |name: &&Value| json!({"name": name, "persistentVolumeClaim": {"claimName": name}});
-    let mut volumes: Vec<Value> = names.iter().map(volume).collect();
+    let mut claimed = std::collections::HashSet::new();
+    let mut volumes: Vec<Value> = names.iter().filter(|name| claimed.insert(**name)).map(volume).collect();
     if let Some(Value::Array(others)) = pod.remove("volumes") {
-        let claimed: std::collections::HashSet<&Value> = names.iter().copied().collect();
         volumes.extend(others.into_iter().filter(|v| !claimed.contains(&v["name"])));
     }
     pod.insert("volumes".into(), volumes.into());

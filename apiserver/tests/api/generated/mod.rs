@@ -100,7 +100,7 @@ async fn schemas(peer: &User, api_version: &str) -> Value {
     peer.get(&format!("/openapi/v3/{root}/{api_version}")).await.ok()["components"]["schemas"].take()
 }
 
-/// Cases in which our answer is known to differ.
+/// Returns the cases in which our response is known to differ. Its status code must be equal even there.
 fn known_differences(version: KubernetesVersion) -> Regex {
     let of_newest = include_str!("differences-newest.txt")
         .lines()
@@ -133,11 +133,8 @@ async fn compare(version: KubernetesVersion) {
     let chosen = std::env::var("KEELSON_GENERATED").ok().map(|r| Regex::new(&r).unwrap());
     let known = known_differences(version);
     let reworded = any_of(include_str!("reworded.txt").lines());
-    let step = if crate::is_full_run() {
-        FULL_RUN_SAMPLE_STEP
-    } else {
-        SAMPLE_STEP
-    };
+    let is_full_run = crate::is_full_run();
+    let step = if is_full_run { FULL_RUN_SAMPLE_STEP } else { SAMPLE_STEP };
     let (mut seen, mut count, mut wrong) = (HashSet::new(), 0, Vec::new());
     for kind in alike::kinds_in(&features) {
         let served = kind.served();
@@ -147,6 +144,15 @@ async fn compare(version: KubernetesVersion) {
         let schemas = schemas(&pair.peer, &served.api_version()).await;
         let changes = Generator::new(&schemas, version).changes(served.type_id().unwrap(), &kind.object);
         for verb in [Verb::Create, Verb::Update, Verb::Status] {
+            // `upstream/status/resources.txt` lists the subresources that only upstream has.
+            if verb == Verb::Status
+                && served
+                    .subresources
+                    .iter()
+                    .all(|subresource| subresource.name != "status")
+            {
+                continue;
+            }
             if verb == Verb::Update {
                 pair.make(&kind.path, &kind.object).await;
                 pair.wait_until_established(&kind).await;
@@ -156,10 +162,17 @@ async fn compare(version: KubernetesVersion) {
                 .filter(|c| c.pointer.starts_with("/status") == (verb == Verb::Status));
             let cases = cases.map(|c| (format!("{}.{} {verb:?} {}", served.kind, served.version, c.title), c));
             let cases = cases.enumerate().filter(|(i, (title, _))| {
-                !known.is_match(title) && chosen.as_ref().map_or(i % step == 0, |r| r.is_match(title))
+                chosen
+                    .as_ref()
+                    .map_or(i % step == 0 || is_full_run && known.is_match(title), |r| {
+                        r.is_match(title)
+                    })
             });
             let differences = stream::iter(cases).map(async |(_, (title, change))| {
                 let responses = send(&pair, &kind, verb, change).await;
+                if known.is_match(&title) && responses[0].code == responses[1].code {
+                    return None;
+                }
                 let is_reworded = version == KubernetesVersion::NEWEST && reworded.is_match(&title);
                 if is_reworded && responses.iter().all(|response| response.code == 422) {
                     return None;

@@ -207,3 +207,29 @@ endpoints:
 - {do: GET /api/v1/~/endpoints/a, code: 404}
 - {do: DELETE /api/v1/~/services/held}
 - {do: GET /api/v1/~/endpoints/held}
+
+system-fields:
+- do: POST /api/v1/~/configmaps?dryRun=All
+  body: {metadata: {name: a, resourceVersion: "7"}}
+- do: POST /api/v1/~/configmaps
+  cases: [[500, {metadata: {name: a, resourceVersion: "7"}}], [201, {metadata: {name: a, uid: other}}]]
+- do: PATCH /api/v1/~/configmaps/a
+  cases:
+  - [422, {metadata: {uid: other}}, causes.1]
+  - [422, {metadata: {deletionGracePeriodSeconds: 3}}, causes.1]
+  - [200, {metadata: {generation: 3, creationTimestamp: "2020-01-01T00:00:00Z"}}]
+- do: APPLY /api/v1/~/configmaps/b?fieldManager=test
+  body: {apiVersion: v1, kind: ConfigMap, metadata: {name: b}}
+  cases: [[409, {metadata: {uid: other}}], [201, {metadata: {resourceVersion: "7"}}], [422, {metadata: {uid: other}}, causes.1]]
+- do: PUT /apis/coordination.k8s.io/v1/~/leases/a
+  body: {metadata: {name: a}}
+  cases:
+  - [409, {metadata: {uid: other}}, message]
+  - [201, {metadata: {resourceVersion: "7"}}]
+  - [409, {metadata: {uid: other}}, message]
+- {do: PUT /api/v1/~/configmaps/absent, body: {metadata: {name: absent, uid: other}}, code: 404}
+- {do: POST /api/v1/~/pods, body: {metadata: {name: a}, spec: *pod}}
+- {do: PATCH /api/v1/~/pods/a/status, body: {metadata: {uid: other}, status: {phase: Running}}, code: 422, ignore: causes.1}
+- do: POST /apis/apps/v1/~/replicasets
+  body: {metadata: {name: a}, spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: *pod}}}
+- {do: PUT /apis/apps/v1/~/replicasets/a/scale, body: {metadata: {name: a, uid: other}}, code: 409, ignore: message}

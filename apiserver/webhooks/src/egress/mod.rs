@@ -79,6 +79,11 @@ struct TlsFiles {
 }
 
 impl EgressSelector {
+    /// Sets the egress of a network, unless it has one.
+    pub fn set_default(&mut self, network: EgressNetwork, egress: Egress) {
+        self.0.entry(network).or_insert(egress);
+    }
+
     /// Reads and checks the file. It connects to no proxy yet.
     pub fn read(path: &Path) -> Result<EgressSelector, String> {
         let file: File = config_file::read(path, "EgressSelectorConfiguration", &API_VERSIONS)?;

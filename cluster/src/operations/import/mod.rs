@@ -7,7 +7,7 @@ mod keys;
 pub mod report;
 pub mod review;
 mod settings;
-mod source;
+pub mod source;
 
 use super::backup;
 use super::up::{self, plan};

@@ -200,6 +200,11 @@ pub fn scratch(path: &Path) -> Result<()> {
     remove_around_mounts(path)
 }
 
+/// Removes the directory of a test cluster whose process ends or has ended. Its data was never anywhere but in memory.
+pub fn test_cluster_directory(path: &Path) -> Result<()> {
+    fs::remove_dir_all(path).context(|| format!("remove {}", path.display()))
+}
+
 /// Proof that a blob does not have the content that its name stands for.
 pub struct Mismatch(());
 

@@ -13,7 +13,7 @@ pub struct AccessArgs {
     /// CA file that verifies client certificates. A certificate's common name is the user, and its organizations are
     /// the groups
     #[arg(long)]
-    pub client_ca_file: PathBuf,
+    pub client_ca_file: Option<PathBuf>,
     /// File of static tokens, with one line `token,user,uid,"group1,group2"` for each
     #[arg(long)]
     pub token_auth_file: Option<PathBuf>,

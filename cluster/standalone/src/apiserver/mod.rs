@@ -12,6 +12,8 @@ mod runtime_config;
 mod store;
 mod unsupported_flags;
 
+pub use store::Store;
+
 use super::flags;
 use crate::features::{GateArgs, OnRefusal, VersionArgs};
 use clap::{ArgAction, Args};
@@ -32,6 +34,7 @@ const STORE_RETRY: Duration = Duration::from_millis(500);
 const MASTER_LEASE_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Args)]
+#[command(args_override_self = true)]
 pub struct ApiserverArgs {
     /// Comma-separated URLs of the etcd members
     #[arg(long, value_delimiter = ',', required_unless_present = "data_dir")]
@@ -148,7 +151,7 @@ pub struct ApiserverArgs {
     v: u8,
     /// Format of the log
     #[arg(long, value_enum, default_value_t)]
-    pub(super) logging_format: keelson_process::logs::Format,
+    pub logging_format: keelson_process::logs::Format,
     #[command(flatten)]
     insight: insight::InsightArgs,
 
@@ -167,12 +170,18 @@ pub struct ApiserverArgs {
 }
 
 /// The address that clients on other machines use (upstream: apimachinery/pkg/util/net, ResolveBindAddress).
-fn advertised(asked: Option<IpAddr>, bound: IpAddr) -> Result<IpAddr> {
-    match asked {
-        Some(address) if !address.is_unspecified() => Ok(address),
-        _ if !bound.is_unspecified() && !bound.is_loopback() => Ok(bound),
-        _ => keelson_process::machine::default_address(true).ok_or_else(|| {
-            Failure::new("this machine has no address that others reach: give --advertise-address or --bind-address")
+fn advertised(requested: Option<IpAddr>, bound: IpAddr, warnings: &mut Vec<String>) -> IpAddr {
+    match requested {
+        Some(address) if !address.is_unspecified() => address,
+        _ if !bound.is_unspecified() && !bound.is_loopback() => bound,
+        _ => keelson_process::machine::default_address(true).unwrap_or_else(|| {
+            if bound.is_loopback() {
+                return bound;
+            }
+            warnings.push(
+                "this machine has no default route, so pods cannot reach this server: give --advertise-address".into(),
+            );
+            std::net::Ipv4Addr::LOCALHOST.into()
         }),
     }
 }
@@ -201,6 +210,11 @@ impl ApiserverArgs {
         }
     }
 
+    /// Opens the store that the flags name.
+    pub async fn open_store(&self) -> Result<Store> {
+        Store::open(self.store(&self.egress()?), &self.etcd_prefix).await
+    }
+
     /// The server's options, and the certificate that has to be renewed, if it is one of ours. `warnings` gets a line for
     /// each setting without effect.
     pub fn options(self, warnings: &mut Vec<String>) -> Result<(Options, Option<certificate::SelfSigned>)> {
@@ -214,7 +228,7 @@ impl ApiserverArgs {
             .admission
             .check_manifests(features)
             .map_err(|error| Failure::new(format!("--admission-control-config-file: {error}")))?;
-        let advertise = advertised(self.advertise_address, self.bind_address)?;
+        let advertise = advertised(self.advertise_address, self.bind_address, warnings);
         let (ranges, has_lease) = (self.service_cluster_ip_range, self.endpoint_reconciler_type == "lease");
         if has_lease && ranges.primary.addr().is_ipv4() != advertise.is_ipv4() {
             tracing::warn!(

@@ -21,7 +21,7 @@ pub struct Store {
 
 impl Store {
     /// Opens the store, with all objects below `prefix`.
-    pub async fn open(options: Options, prefix: &str) -> Result<Store> {
+    pub(super) async fn open(options: Options, prefix: &str) -> Result<Store> {
         match options {
             Options::Etcd(options) => Ok(Store {
                 storage: prefixed(

@@ -132,21 +132,17 @@ fn mutating_policies_need_their_gate_and_their_api() {
 #[test]
 fn the_address_that_clients_are_told() {
     let ip = |s: &str| -> IpAddr { s.parse().unwrap() };
-    assert_eq!(advertised(None, ip("192.0.2.1")).unwrap(), ip("192.0.2.1"));
+    let warnings = &mut Vec::new();
+    assert_eq!(advertised(None, ip("192.0.2.1"), warnings), ip("192.0.2.1"));
     assert_eq!(
-        advertised(Some(ip("127.0.0.1")), ip("0.0.0.0")).unwrap(),
+        advertised(Some(ip("127.0.0.1")), ip("0.0.0.0"), warnings),
         ip("127.0.0.1")
     );
     // Where nobody else can reach the address that is listened on: the machine's, if it has one.
     for bound in ["127.0.0.1", "0.0.0.0", "::1"] {
-        match (
-            advertised(None, ip(bound)),
-            keelson_process::machine::default_address(true),
-        ) {
-            (Ok(told), Some(own)) => assert_eq!(told, own),
-            (Err(e), None) => assert!(e.to_string().contains("--advertise-address")),
-            (told, own) => panic!("{told:?} {own:?}"),
-        }
+        let address = advertised(None, ip(bound), warnings);
+        let own = keelson_process::machine::default_address(true);
+        assert!(own.map_or(address.is_loopback(), |own| own == address), "{address}");
     }
 }
 

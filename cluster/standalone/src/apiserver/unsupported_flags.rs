@@ -1,7 +1,7 @@
 //! Flags of kube-apiserver that this server does not act on, each with the reason.
 
 use crate::common_flags::{COMPATIBILITY, LOGS, METRICS, SOCKET};
-use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
+use crate::unsupported_flags::Verdict::{Idle, Missing, Only, Unless};
 use crate::unsupported_flags::{Flags, Row};
 
 const ELECTION: &str = "coordinated leader election is not built";
@@ -74,7 +74,7 @@ const FLAGS: &[Row] = &[
         false,
         Missing("requests are not passed on to other API servers"),
     ),
-    ("profiling", true, Only(&["false"], "there are no Go profiles")),
+    ("profiling", true, Unless("false", "there are no Go profiles")),
     (
         "service-account-lookup",
         true,

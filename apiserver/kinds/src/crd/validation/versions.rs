@@ -43,7 +43,10 @@ pub fn validate(spec: &Field, old: &Value, asked: &Asked, errors: &mut Errors) {
             schema.at("openAPIV3Schema").required(why, errors);
         }
         is_unique &= seen.insert(name.text());
-        joined(&name, "", &names::dns_1035_label(name.text()), errors);
+        let faults = names::dns_1035_label(name.text());
+        if !faults.is_empty() {
+            name.invalid_as(&name.text().into(), &faults.join(","), errors);
+        }
         deprecation(&version, errors);
         let part = Part {
             is_shared: false,
