@@ -56,13 +56,19 @@ fn append_argument(command: &Command, argument: OsString, arguments: &mut Vec<Os
     match (flag, Kind::Switch.parse(value)) {
         (Some(flag), Ok(is_on)) if flag.is_require_equals_set() => arguments.push(format!("{prefix}{is_on}").into()),
         // In the other components, an empty value overrides the configuration file. Here it means "not given".
-        (Some(flag), _) if value.is_empty() && command.get_name() == API_SERVER && name != "etcd-prefix" => {
+        (Some(flag), _) if value.is_empty() && command.get_name() == API_SERVER && !keeps_empty_value(&name) => {
             if matches!(flag.get_action(), ArgAction::Set) {
                 arguments.retain(|earlier| !earlier.as_encoded_bytes().starts_with(prefix.as_bytes()));
             }
         }
         _ => arguments.push(format!("{prefix}{value}").into()),
     }
+}
+
+/// Returns whether a flag of the API server judges an empty value itself: `--etcd-prefix`, and those that upstream lacks.
+fn keeps_empty_value(name: &str) -> bool {
+    let prefixes = ["etcd-prefix", "console", "data-dir", "history-", "insight", "problems-"];
+    prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns what `kube-apiserver --version` prints, if that is the [`command_line`]. It needs none of the required flags.
