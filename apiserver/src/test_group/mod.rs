@@ -205,13 +205,17 @@ pub(crate) fn validate(
     let Some(group) = registry.test_group.get().filter(|_| kind.group == GROUP) else {
         return Ok(());
     };
-    if kind.plural == FAULTS && old.is_none_or(|old| old["spec"] != object["spec"]) {
+    if is_reset(kind) {
+        return group.saved_state(text(&object["spec"]["save"])).map(drop);
+    }
+    let is_fault = kind.is(GROUP, FAULTS);
+    if is_fault && old.is_none_or(|old| old["spec"] != object["spec"]) {
         faults::validate(&object["spec"], &registry.catalogue()).map_err(invalid)?;
     }
-    let count = match &*kind.plural {
-        FAULTS => group.faults.count(),
-        SAVES => group.saves.lock().len(),
-        _ => return group.saved_state(text(&object["spec"]["save"])).map(drop),
+    let count = if is_fault {
+        group.faults.count()
+    } else {
+        group.saves.lock().len()
     };
     if old.is_none() && count >= OBJECTS_MAX {
         let reason = format!("a test cluster has at most {OBJECTS_MAX}; delete some");

@@ -45,7 +45,7 @@ pub async fn run(layout: &Layout, state: &State) -> Result<()> {
             .delete(&state.node_name, &own_node)
             .await
         {
-            Err(e) if e.is_not_found() || e.is_conflict() => {}
+            Err(e) if e.is_outdated() => {}
             deleted => deleted.context(|| "delete the Node")?,
         }
         // Reads may fail while the leadership moves.
