@@ -102,7 +102,9 @@ async fn an_update_moves_nothing_that_is_the_servers() {
     new["data"]["k"] = "2".into();
     new["metadata"]["creationTimestamp"] = "2001-01-01T00:00:00Z".into();
     new["metadata"]["selfLink"] = "/x".into();
-    new["metadata"]["deletionGracePeriodSeconds"] = 5.into();
+    let mut with_grace_period = new.clone();
+    with_grace_period["metadata"]["deletionGracePeriodSeconds"] = 5.into();
+    assert_eq!(admin.put(&path, with_grace_period).await.code, 422);
     let written = admin.put(&path, new).await.ok();
     assert_eq!(written["data"]["k"], "2");
     for field in ["uid", "creationTimestamp", "selfLink", "deletionGracePeriodSeconds"] {
