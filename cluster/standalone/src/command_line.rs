@@ -170,6 +170,8 @@ mod tests {
             };
             refusals.extend(refusal.map(|refusal| format!("{setting}: {}", refusal.trim())));
         }
+        // Upstream refuses these too, without an issuer.
+        refusals.retain(|refusal| !refusal.starts_with("--oidc-") || !refusal.contains("--oidc-issuer-url <"));
         // This default does not ask for what is so.
         refusals.retain(|refusal| !refusal.starts_with("--allow-privileged=false"));
         assert!(refusals.is_empty(), "{refusals:#?}");
