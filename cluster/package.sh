@@ -52,7 +52,7 @@ Section: admin
 Priority: optional
 Installed-Size: $(du -sk --exclude=DEBIAN "$tree" | cut -f 1)
 Depends: $libraries, containerd | containerd.io, runc | containerd.io, containernetworking-plugins, nftables, iproute2, busybox-static, catatonit, ca-certificates
-Suggests: kubectl
+Suggests: kubectl, slirp4netns | passt, uidmap
 Description: Kubernetes cluster in one command, on a datastore of its own
  keelson up starts a whole Kubernetes on this machine: datastore, API server,
  controllers, scheduler, node agent, Service proxy and DNS in one process, with

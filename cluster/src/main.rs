@@ -31,7 +31,8 @@ fn main() -> ExitCode {
     host::preflight::use_built_in_name_services();
     keelson_net::raise_open_files();
     host::preflight::complete_path();
-    let code = commands::datastore().unwrap_or_else(|| match commands::run() {
+    let run = || host::local_nodes::helper::run_own_task().unwrap_or_else(commands::run);
+    let code = commands::datastore().unwrap_or_else(|| match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             eprintln!("{}keelson: {e}", keelson_process::logs::journal_priority("ERROR"));

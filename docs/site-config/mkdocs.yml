@@ -59,6 +59,7 @@ nav:
       - Test your software:
           - docs/guides/test-clusters.md
           - docs/guides/envtest.md
+          - docs/guides/local-clusters.md
       - Run a cluster:
           - docs/guides/cluster.md
           - docs/guides/configuration.md

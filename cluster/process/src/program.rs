@@ -1,10 +1,16 @@
 //! Replacing the program of this process.
 
+use keelson_stdx::failure::{Context, Result};
 use std::convert::Infallible;
 use std::ffi::{CString, OsString};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+/// Returns the path of this process's binary.
+pub fn own_binary() -> Result<PathBuf> {
+    std::env::current_exe().context(|| "find this binary's path")
+}
 
 /// Becomes another program, for a process that has started no thread. Returns only if that fails.
 pub fn become_tool(command: &mut std::process::Command) -> io::Error {

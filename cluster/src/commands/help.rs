@@ -11,7 +11,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Run a cluster", "up down restart config images upgrade"),
     ("Run a cluster for a test", "test"),
     ("Use a cluster", "kubectl kubeconfig console crictl ctr"),
-    ("Add and remove machines", "token join leave convert"),
+    ("Add and remove machines", "node token join leave convert"),
     (
         "Inspect and troubleshoot",
         "status problems history undo search summary namespaces usage logs explain log-level bundle version",

@@ -68,14 +68,15 @@ pub fn run(args: &KubeconfigArgs) -> Result<()> {
         ..Template::leaf(subject, [], [now - BACKDATED, end])
     };
     let certificate = template.sign(key.public(), &keys.pair("ca").read()?)?;
+    let server = match &args.server {
+        Some(address) => format!("https://{address}"),
+        // The user's machine reaches such a node only through the published port.
+        None if crate::host::local_nodes::is_inside_node() => state.server(),
+        None => format!("https://{}", state.public_address()),
+    };
     let config = kubeconfig::document(&Entry {
         name: &name,
-        server: &format!(
-            "https://{}",
-            args.server
-                .clone()
-                .unwrap_or_else(|| state.public_address().to_string())
-        ),
+        server: &server,
         ca: &std::fs::read(keys.ca()).context(|| "read the cluster's CA")?,
         cert: certificate.to_pem().as_bytes(),
         key: key.to_pem().as_bytes(),

@@ -1,6 +1,7 @@
 //! `keelson logs`.
 
 use super::NameArgs;
+use crate::host::local_nodes::{LocalCluster, Node};
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::fs::{self, File};
@@ -51,8 +52,10 @@ pub fn run(args: &LogsArgs) -> Result<()> {
         (true, false) => return crate::host::api::block_on(args.pods.run(namespace, args.tail(), args.follow)),
         (false, _) => {}
     }
-    crate::host::preflight::root()?;
-    let layout = Layout::new(&args.name.name)?;
+    let layout = match LocalCluster::find(&args.name.name) {
+        Some(cluster) => cluster.layout(Node::CONTROL_PLANE)?,
+        None => crate::host::preflight::root().and_then(|()| Layout::new(&args.name.name))?,
+    };
     let path = if args.containerd {
         layout.containerd_log()
     } else {

@@ -7,6 +7,7 @@ mod console;
 mod convert;
 mod down;
 mod explain;
+mod forwarding;
 mod help;
 mod import;
 mod insight;
@@ -14,6 +15,7 @@ mod join;
 mod kubeconfig;
 mod leave;
 mod logs;
+mod node;
 mod pod_network;
 mod reconnect;
 mod recover;
@@ -29,6 +31,8 @@ mod upgrade;
 mod version;
 
 use crate::host::api;
+use crate::host::local_nodes::LocalCluster;
+use crate::operations::local_cluster;
 use crate::state::config::CommandLine;
 use crate::state::layout::Layout;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
@@ -61,6 +65,8 @@ enum Command {
     /// Run a cluster with simulated nodes, or stand in for envtest. It needs neither root nor containers
     #[command(subcommand)]
     Test(Box<test_cluster::Command>),
+    /// List, add, stop and enter the nodes of a local cluster
+    Node(node::NodeArgs),
     /// Create, list and delete the tokens with which machines join the cluster
     Token(token::TokenArgs),
     /// Join this machine to a cluster with the line that `keelson token create` prints, or repair a node
@@ -216,9 +222,15 @@ pub fn run() -> Result<()> {
     if let Ok(matches) = &matches {
         crate::state::config::shown_flags::record_command_line(&command, matches);
     }
-    let parsed =
-        matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
-    match parsed.unwrap_or_else(|error| error.exit()).command {
+    let matches = matches.unwrap_or_else(|error| error.exit());
+    let parsed = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
+    let cluster_name = matches
+        .subcommand()
+        .and_then(|(_, flags)| flags.try_get_one::<String>("name").ok()?);
+    if let Some(outcome) = cluster_name.and_then(|name| forwarding::run(&parsed.command, name)) {
+        return outcome;
+    }
+    match parsed.command {
         Command::Up(args) => up::run(&args),
         Command::Down(args) => down::run(&args),
         Command::Restart(args) => up::restart(&Layout::new(&args.name)?),
@@ -236,6 +248,7 @@ pub fn run() -> Result<()> {
             Ok(())
         }
         Command::Test(command) => test_cluster::run(*command),
+        Command::Node(args) => node::run(&args),
         Command::Token(args) => token::run(&args),
         Command::Join(args) => join::run(&args),
         Command::Config(args) => config::run(&args),
@@ -293,8 +306,11 @@ pub fn run() -> Result<()> {
 }
 
 fn images(layout: &Layout, command: ImagesCommand) -> Result<()> {
-    crate::host::preflight::root()?;
-    if crate::host::containerd::running(layout).is_none() {
+    let local = LocalCluster::find(&layout.name);
+    if local.is_none() {
+        crate::host::preflight::root()?;
+    }
+    if local.is_none() && crate::host::containerd::running(layout).is_none() {
         return Err(Failure::new(format!(
             "cluster {:?} is not up, so its containerd is not running: start it with `keelson up --name {}`",
             layout.name, layout.name
@@ -302,7 +318,11 @@ fn images(layout: &Layout, command: ImagesCommand) -> Result<()> {
     }
     match command {
         ImagesCommand::Import { file } => {
-            for name in crate::host::images::import(layout, &file)? {
+            let names = match &local {
+                Some(cluster) => local_cluster::images::import(cluster, &file)?,
+                None => crate::host::images::import(layout, &file)?,
+            };
+            for name in names {
                 println!("imported {name}");
             }
         }
@@ -315,7 +335,10 @@ fn images(layout: &Layout, command: ImagesCommand) -> Result<()> {
             }
         }
         ImagesCommand::Remove { image } => {
-            crate::host::images::remove(layout, &image)?;
+            match &local {
+                Some(cluster) => local_cluster::images::remove(cluster, &image)?,
+                None => crate::host::images::remove(layout, &image)?,
+            }
             println!("removed {image}");
         }
     }

@@ -1,6 +1,7 @@
 //! `keelson kubectl`, `crictl` and `ctr`: the installed programs, pointed at this cluster.
 
 use crate::host::kubeconfig::targets::usual_copy;
+use crate::host::local_nodes::{LocalCluster, Node};
 use crate::host::{containerd, preflight};
 use crate::state::State;
 use crate::state::layout::Layout;
@@ -40,6 +41,10 @@ pub fn run(program: &str, args: &ToolArgs) -> Result<()> {
         }
         _ if std::env::var_os("KUBECONFIG").is_some_and(|named| !named.is_empty()) => {}
         _ => {
+            let layout = match LocalCluster::find(&layout.name) {
+                Some(cluster) => cluster.layout(Node::CONTROL_PLANE)?,
+                None => layout,
+            };
             let own = State::load_or_copy(&layout).map(|state| state.own_kubeconfig(&layout));
             match own
                 .into_iter()

@@ -2,10 +2,12 @@
 
 use super::NameArgs;
 use crate::components::process::{self, Start};
+use crate::host::local_nodes::ports::PublishedPort;
+use crate::host::local_nodes::{self, LocalCluster, NODES_MAX};
 use crate::host::lock::{self, CommandLock};
 use crate::host::{control, handover, images, preflight, previous_binary, start_request, systemd, watchdog};
 use crate::operations::up::{self, Applied};
-use crate::operations::{backup, down, join, upgrade};
+use crate::operations::{backup, down, join, local_cluster, upgrade};
 use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use crate::state::version;
@@ -20,6 +22,14 @@ use std::time::Instant;
 pub struct UpArgs {
     #[command(flatten)]
     pub name: NameArgs,
+    /// Start a local cluster of this many nodes, each in namespaces of its own on this machine. Without root, every
+    /// cluster is a local one
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=i64::from(NODES_MAX)))]
+    pub nodes: Option<u8>,
+    /// Forward a port of this machine to a port of a local cluster's first node, as [IP:]PORT:NODE_PORT[/udp]. The
+    /// default IP is 127.0.0.1. These ports replace the earlier ones, and later starts remember them
+    #[arg(long, value_name = "PORTS", value_delimiter = ',', num_args = 0..=1)]
+    pub publish: Option<Vec<PublishedPort>>,
     /// Stay in the foreground and log to standard error, as service managers expect
     #[arg(long)]
     pub foreground: bool,
@@ -46,6 +56,13 @@ pub struct UpArgs {
 
 pub fn run(args: &UpArgs) -> Result<()> {
     let layout = &Layout::new(&args.name.name)?;
+    if args.nodes.is_some()
+        || args.publish.is_some()
+        || !preflight::is_root()
+        || LocalCluster::find(&layout.name).is_some()
+    {
+        return run_local_cluster(layout, args);
+    }
     preflight::container_privileges()?;
     if args.foreground {
         return run_in_foreground(layout, args);
@@ -70,6 +87,58 @@ pub fn run(args: &UpArgs) -> Result<()> {
     }
     apply(layout, args, &config, lock)?;
     warn_if_unoptimized(layout);
+    Ok(())
+}
+
+fn run_local_cluster(layout: &Layout, args: &UpArgs) -> Result<()> {
+    if args.foreground {
+        return Err(Failure::new(
+            "--foreground runs this machine's own node: it needs root, and does not apply to a local cluster",
+        ));
+    }
+    if local_nodes::is_inside_node() {
+        return Err(Failure::new(
+            "this is a node of a local cluster: run the command outside it",
+        ));
+    }
+    let began = Instant::now();
+    let file_flag = |name, file: &Option<PathBuf>| Some(format!("--{name}={}", file.as_ref()?.display()));
+    let recovery_flags = [
+        file_flag("restore", &args.restore),
+        file_flag("passphrase-file", &args.passphrase_file),
+        args.accept_log_loss.then(|| "--accept-log-loss".to_owned()),
+    ];
+    let request = local_cluster::up::Request {
+        nodes: args.nodes,
+        ports: args.publish.clone(),
+        settings: args.settings.clone(),
+        recovery_flags: recovery_flags.into_iter().flatten().collect(),
+    };
+    let cluster = LocalCluster::new(&layout.name)?;
+    let started = local_cluster::up::apply(&cluster, &request)?;
+
+    let nodes = match cluster.nodes().len() {
+        1 => "1 node".to_owned(),
+        count => format!("{count} nodes"),
+    };
+    let server = started.state.server();
+    println!(
+        "local cluster {:?} is up after {:.1} s: {server}, {nodes}",
+        cluster.name,
+        began.elapsed().as_secs_f64()
+    );
+    for port in started.ports {
+        println!("published: {port}");
+    }
+    if started.state.console {
+        println!("the console is at {server}{}", keelson_console::PATH);
+    }
+    if started.is_new {
+        print_next(layout, true);
+    }
+    if !version::is_optimized() {
+        eprintln!("{}", version::UNOPTIMIZED);
+    }
     Ok(())
 }
 
@@ -123,6 +192,12 @@ fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock) -> 
     let began = Instant::now();
     let name = &layout.name;
     let (state, applied) = up::apply(layout, config, args.foreground, args.no_systemd, lock)?;
+    // The command outside the node reports on the whole cluster.
+    if local_nodes::is_inside_node()
+        && (!matches!(applied, Applied::Unchanged) || control::ask(layout)?.is_some_and(|report| report.ready))
+    {
+        return Ok(());
+    }
     if matches!(applied, Applied::Unchanged) {
         let server = state.server();
         match control::ask(layout)? {
@@ -140,7 +215,7 @@ fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock) -> 
         println!("the console is at https://{address}{}", keelson_console::PATH);
     }
     if state.is_master() && matches!(applied, Applied::Started) {
-        print_next(layout);
+        print_next(layout, false);
     }
     Ok(())
 }
@@ -158,7 +233,7 @@ pub fn restart(layout: &Layout) -> Result<()> {
     Ok(())
 }
 
-fn print_next(layout: &Layout) {
+fn print_next(layout: &Layout, is_local: bool) {
     let context = if layout.name == "keelson" {
         String::new()
     } else {
@@ -171,11 +246,15 @@ fn print_next(layout: &Layout) {
         "  kubectl{context} create deployment web --image={} --replicas=2 --port=8080",
         images::DEMO_IMAGES[0]
     );
-    println!("  kubectl{context} expose deployment web --type=NodePort --port=80 --target-port=8080");
+    if is_local {
+        println!("  kubectl{context} port-forward deployment/web 8000:8080");
+    } else {
+        println!("  kubectl{context} expose deployment web --type=NodePort --port=80 --target-port=8080");
+    }
     println!("  keelson console{context}");
 
     if preflight::find("kubectl").is_none() {
         println!();
-        println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/ (1.32 to 1.36)");
+        println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/");
     }
 }

@@ -25,6 +25,16 @@ pub struct UpgradeArgs {
     skip_node: Vec<String>,
 }
 
+impl UpgradeArgs {
+    pub fn changes_only_this_machine(&self) -> bool {
+        self.kubernetes.is_none() && !self.all
+    }
+
+    pub fn installs_binary(&self) -> bool {
+        self.all
+    }
+}
+
 pub fn run(args: &UpgradeArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
     if let Some(version) = args.kubernetes {

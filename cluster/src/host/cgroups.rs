@@ -9,67 +9,99 @@ const ROOT: &str = "/sys/fs/cgroup";
 const REMOVE_RETRIES_MAX: u32 = 40;
 const REMOVE_RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 
-/// Mount points of the controller hierarchies: one for v2, one a controller for v1.
-fn hierarchies() -> Vec<PathBuf> {
-    let root = Path::new(ROOT);
-    if root.join("cgroup.controllers").exists() {
-        return vec![root.to_owned()];
-    }
-    let Ok(mounts) = fs::read_to_string("/proc/mounts") else {
-        return Vec::new();
+/// A mounted hierarchy of cgroups.
+pub struct Hierarchy {
+    pub path: PathBuf,
+    /// `cgroup` or `cgroup2`.
+    pub file_system: String,
+    /// The options of the mount. With cgroup v1, they name its controllers.
+    pub options: String,
+}
+
+/// Returns whether the machine has only cgroup v2.
+pub fn is_unified() -> bool {
+    Path::new(ROOT).join("cgroup.controllers").exists()
+}
+
+/// Returns the one hierarchy of cgroup v2, or those of the controllers of cgroup v1.
+pub fn mounted() -> Vec<Hierarchy> {
+    let table = fs::read_to_string("/proc/mounts").unwrap_or_default();
+    let parse = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
+        [_, path, file_system @ ("cgroup" | "cgroup2"), options, ..] if path == ROOT || !is_unified() => {
+            Some(Hierarchy {
+                path: path.into(),
+                file_system: file_system.into(),
+                options: options.into(),
+            })
+        }
+        _ => None,
     };
-    let mut found: Vec<PathBuf> = mounts
-        .lines()
-        .filter_map(|l| {
-            let mut f = l.split(' ');
-            let (_, at, kind) = (f.next()?, f.next()?, f.next()?);
-            (kind == "cgroup" || kind == "cgroup2").then(|| PathBuf::from(at))
-        })
-        .collect();
-    found.sort();
-    found.dedup();
+    let mut found: Vec<Hierarchy> = table.lines().filter_map(parse).collect();
+    found.sort_by(|left, right| left.path.cmp(&right.path));
+    found.dedup_by(|left, right| left.path == right.path);
     found
 }
 
-/// Makes `/parent` everywhere. cpuset is born empty in v1 and takes its parent's sets; v2 is told to
-/// delegate the controllers that pods' limits need.
+/// Returns the directory of `/parent` in each hierarchy.
+fn directories(parent: &str) -> Vec<PathBuf> {
+    mounted()
+        .iter()
+        .map(|hierarchy| hierarchy.path.join(parent.trim_start_matches('/')))
+        .collect()
+}
+
+/// Creates `/parent` in every hierarchy.
 pub fn create(parent: &str) -> Result<()> {
-    let all = hierarchies();
-    if all.is_empty() {
+    let directories = directories(parent);
+    if directories.is_empty() {
         return Err(Failure::new(format!(
             "no cgroup hierarchy is mounted under {ROOT}: containers cannot be limited"
         )));
     }
-    for h in all {
-        let dir = h.join(parent.trim_start_matches('/'));
-        fs::create_dir_all(&dir).context(|| format!("create cgroup {}", dir.display()))?;
-        for set in ["cpuset.cpus", "cpuset.mems"] {
-            let (from, to) = (h.join(set), dir.join(set));
-            if let (Ok(value), Ok(mine)) = (fs::read_to_string(&from), fs::read_to_string(&to))
-                && mine.trim().is_empty()
-                && !value.trim().is_empty()
-            {
-                fs::write(&to, value.trim()).context(|| format!("write {}", to.display()))?;
-            }
-        }
-        if h == Path::new(ROOT) {
-            for at in [h.join("cgroup.subtree_control"), dir.join("cgroup.subtree_control")] {
-                for controller in ["cpu", "cpuset", "memory", "pids", "io"] {
-                    // A controller that the kernel was built without is not delegated; limits on it are then told by runc.
-                    let _ = fs::write(&at, format!("+{controller}"));
-                }
-            }
+    delegate_controllers(Path::new(ROOT));
+    for directory in directories {
+        create_below_parent(&directory)?;
+        delegate_controllers(&directory);
+    }
+    Ok(())
+}
+
+/// Creates a cgroup unless it exists. With cgroup v1 a new cpuset is empty, so it gets the sets of its parent.
+pub fn create_below_parent(directory: &Path) -> Result<()> {
+    fs::create_dir_all(directory).context(|| format!("create cgroup {}", directory.display()))?;
+    for set in ["cpuset.cpus", "cpuset.mems"] {
+        let file = directory.join(set);
+        if let Ok(inherited) = fs::read_to_string(directory.with_file_name(set))
+            && !inherited.trim().is_empty()
+            && fs::read_to_string(&file).is_ok_and(|own| own.trim().is_empty())
+        {
+            fs::write(&file, inherited.trim()).context(|| format!("write {}", file.display()))?;
         }
     }
     Ok(())
 }
 
+/// With cgroup v2, gives the children of a cgroup the controllers that the limits of pods need.
+pub fn delegate_controllers(directory: &Path) {
+    if !is_unified() {
+        return;
+    }
+    for controller in ["cpu", "cpuset", "memory", "pids", "io"] {
+        // The cgroup may lack a controller. runc then reports the limits that need it.
+        let _ = fs::write(directory.join("cgroup.subtree_control"), format!("+{controller}"));
+    }
+}
+
 /// Removes `/parent` and what is below it, once its processes have left.
 pub fn remove(parent: &str) -> Result<()> {
-    for h in hierarchies() {
-        let dir = h.join(parent.trim_start_matches('/'));
+    remove_all(&directories(parent))
+}
+
+/// Like [`remove`], for the cgroups in these directories.
+pub fn remove_all(directories: &[PathBuf]) -> Result<()> {
+    for dir in directories {
         let mut tries = 0;
-        while let Err(e) = remove_groups(&dir) {
+        while let Err(e) = remove_groups(dir) {
             if tries >= REMOVE_RETRIES_MAX || e.raw_os_error() != Some(nix::libc::EBUSY) {
                 return Err(Failure::new(format!("remove cgroup {}: {e}", dir.display())));
             }
@@ -99,6 +131,11 @@ fn remove_groups(dir: &Path) -> io::Result<()> {
 
 /// Every process below `/parent`, in any hierarchy.
 pub fn processes(parent: &str) -> Vec<i32> {
+    processes_in(&directories(parent))
+}
+
+/// Returns the processes of the cgroups in and below these directories.
+pub fn processes_in(directories: &[PathBuf]) -> Vec<i32> {
     fn walk(dir: &Path, out: &mut Vec<i32>) {
         if let Ok(text) = fs::read_to_string(dir.join("cgroup.procs")) {
             out.extend(text.lines().filter_map(|l| l.parse::<i32>().ok()));
@@ -110,9 +147,11 @@ pub fn processes(parent: &str) -> Vec<i32> {
         }
     }
     let mut out = Vec::new();
-    for h in hierarchies() {
-        walk(&h.join(parent.trim_start_matches('/')), &mut out);
+    for directory in directories {
+        walk(directory, &mut out);
     }
+    // A process of another PID namespace is listed as 0, and a signal to 0 would hit this process's own group.
+    out.retain(|pid| *pid > 0);
     out.sort_unstable();
     out.dedup();
     out
@@ -121,7 +160,7 @@ pub fn processes(parent: &str) -> Vec<i32> {
 /// Gives `/parent` the CPU weight of the `kubepods` in it. Upstream's `kubepods` is at the top, beside the machine's
 /// services, and it is there that the weight counts.
 pub fn weigh_like_pods(parent: &str) -> Result<()> {
-    for folder in hierarchies().iter().map(|h| h.join(parent.trim_start_matches('/'))) {
+    for folder in directories(parent) {
         for name in ["cpu.weight", "cpu.shares"] {
             if let Ok(weight) = fs::read_to_string(folder.join("kubepods").join(name)) {
                 let file = folder.join(name);

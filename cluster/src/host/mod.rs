@@ -2,6 +2,7 @@
 
 pub mod api;
 pub mod cgroups;
+pub mod child;
 pub mod containerd;
 pub mod control;
 pub mod data_directory;
@@ -9,6 +10,7 @@ pub mod handover;
 pub mod images;
 pub mod kernel_settings;
 pub mod kubeconfig;
+pub mod local_nodes;
 pub mod lock;
 pub mod network;
 pub mod packages;

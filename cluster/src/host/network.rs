@@ -1,6 +1,6 @@
 //! The cluster's own link and what the kernel must allow for pods to be routed.
 
-use super::kernel_settings;
+use super::{kernel_settings, packages};
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_pod_network::{Peer, cni, firewall, links, wireguard};
@@ -137,7 +137,7 @@ pub fn remove_pod_links(layout: &Layout) {
 /// Writes the CNI configuration for the cluster's containerd.
 pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
     if !state.cluster.has_own_cni() {
-        return crate::host::packages::provide_cni_plugins();
+        return packages::provide_cni_plugins(packages::FOREIGN_CNI_DIR.as_ref());
     }
     let own = Peer {
         addresses: state.node_ips.clone(),

@@ -17,6 +17,8 @@ const PROGRAMS: [(&str, [&str; 2]); 8] = [
     ("catatonit", ["catatonit"; 2]),
     ("busybox", ["busybox-static", "busybox"]),
 ];
+/// The package of `newuidmap`.
+const ID_MAPPING: [&str; 2] = ["uidmap", "shadow-utils"];
 const MANAGERS: [&str; 2] = ["apt-get", "dnf"];
 const CNI_PLUGINS: [&str; 3] = ["ptp", "host-local", "loopback"];
 /// Where other CNIs install their plugins.
@@ -34,14 +36,14 @@ pub fn cni_dir() -> Option<&'static str> {
         .find(has_plugins)
 }
 
-/// Copies the standard plugins that other CNIs call, and do not bring, to theirs.
-pub fn provide_cni_plugins() -> Result<()> {
+/// Copies the standard plugins that other CNIs call, and do not bring, to `directory`.
+pub fn provide_cni_plugins(directory: &Path) -> Result<()> {
     let is_needed = |name| CNI_PLUGINS.contains(&name) || ["bridge", "portmap", "bandwidth"].contains(&name);
     let all = cni_dir().map(|dir| data::entries(dir.as_ref())).unwrap_or_default();
     for from in all.iter().filter(|path| is_needed(data::name(path))) {
-        let to = Path::new(FOREIGN_CNI_DIR).join(data::name(from));
+        let to = directory.join(data::name(from));
         if to.symlink_metadata().is_err() {
-            let content = std::fs::create_dir_all(FOREIGN_CNI_DIR).and_then(|()| std::fs::read(from));
+            let content = std::fs::create_dir_all(directory).and_then(|()| std::fs::read(from));
             content
                 .and_then(|content| keelson_stdx::atomic::write(&to, &content, 0o755))
                 .context(|| format!("write {}", to.display()))?;
@@ -65,7 +67,8 @@ pub fn missing() -> Vec<&'static str> {
     missing
 }
 
-fn advice(packages: &[&str]) -> Failure {
+/// Returns the failure that says how to install packages.
+pub fn advice(packages: &[&str]) -> Failure {
     let command = manager().map_or("install what Debian calls".into(), |index| {
         format!("{} install", MANAGERS[index])
     });
@@ -79,7 +82,22 @@ pub fn lack(program: &str) -> Failure {
 
 /// Fails with the command that installs what is missing.
 pub fn check() -> Result<()> {
-    Some(missing())
-        .filter(|missing| !missing.is_empty())
-        .map_or(Ok(()), |missing| Err(advice(&missing)))
+    require_none(&missing())
+}
+
+/// Like [`check`], for a cluster without root.
+pub fn check_rootless() -> Result<()> {
+    let mut missing = missing();
+    if find("newuidmap").and(find("newgidmap")).is_none() {
+        missing.push(ID_MAPPING[manager().unwrap_or(0)]);
+    }
+    require_none(&missing)
+}
+
+fn require_none(missing: &[&str]) -> Result<()> {
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(advice(missing))
+    }
 }

@@ -73,12 +73,21 @@ pub fn is_static(path: &Path) -> bool {
     headers(&bytes).is_some_and(|kinds| !kinds.contains(&PT_INTERP))
 }
 
+/// What a user can run where no pod can.
+pub const UNPRIVILEGED_ALTERNATIVE: &str =
+    "`keelson test up` needs no privileges, and starts a cluster with simulated nodes";
+
+pub fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
 pub fn root() -> Result<()> {
-    if rustix::process::geteuid().is_root() {
+    if is_root() {
         return Ok(());
     }
     Err(Failure::new(
-        "this command must run as root, because it uses the cluster's files and processes on this machine; run it with sudo",
+        "this command must run as root, because it uses the cluster's files and processes on this machine; run it with sudo, \
+         or give the --name of a local cluster of yours",
     ))
 }
 
@@ -94,9 +103,7 @@ pub fn container_privileges() -> Result<()> {
         }
         Ok(()) => return Ok(()),
     };
-    Err(Failure::new(format!(
-        "{reason}. `keelson test up` needs no privileges, and starts a cluster with simulated nodes"
-    )))
+    Err(Failure::new(format!("{reason}. {UNPRIVILEGED_ALTERNATIVE}")))
 }
 
 /// Kernel features, tried rather than guessed from a version.

@@ -10,6 +10,7 @@ pub mod down;
 pub mod import;
 pub mod join;
 pub mod leave;
+pub mod local_cluster;
 pub mod manifests;
 pub mod membership;
 pub mod node_credentials;

@@ -15,6 +15,16 @@ pub fn cases() -> Vec<Case> {
         }),
         alone("vm: the life of a machine with systemd", || run("vm/run", &[])),
         alone("vm: WireGuard and project quotas", || run("vm/kernel", &[])),
+        alone("vm: an ordinary user runs pods", || run("vm/rootless", &[])),
+        alone("local cluster: the guide works without root", || {
+            run("operator/run", &["local-guide"])
+        }),
+        alone("local cluster: nodes, ports, images and failures without root", || {
+            run("operator/run", &["local-rootless"])
+        }),
+        alone("local cluster: root starts one beside the machine's own", || {
+            run("operator/run", &["local-root"])
+        }),
         alone("operator: the guide from k3s works as it stands", || {
             run("operator/run", &["guide"])
         }),

@@ -3,13 +3,15 @@
 use crate::commands::Output;
 use crate::commands::insight::print;
 use crate::commands::insight::session::object_name;
+use crate::host::child;
 use crate::operations::test_cluster::directory::{self, Description};
 use crate::operations::test_cluster::envtest::roles::{self, Role};
 use crate::operations::test_cluster::process::{self, ClusterProcess};
 use crate::operations::test_cluster::settings::Settings;
-use crate::operations::test_cluster::{child, envtest, own_binary, shell_word};
+use crate::operations::test_cluster::{envtest, shell_word};
 use clap::Args;
 use keelson_print::{eprintln, println};
+use keelson_process::program::own_binary;
 use keelson_stdx::failure::{Context, Result};
 use serde_json::json;
 use std::ffi::OsString;

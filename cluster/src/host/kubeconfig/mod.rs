@@ -51,6 +51,14 @@ fn parse(path: &Path) -> Result<Value> {
     }
 }
 
+/// Returns whether a kubeconfig has a context of this name.
+pub fn has_context(path: &Path, name: &str) -> bool {
+    let config = parse(path).unwrap_or_default();
+    keelson_machinery::tree::items(&config["contexts"])
+        .iter()
+        .any(|context| context["name"] == name)
+}
+
 fn upsert(config: &mut Value, list: &str, field: &str, name: &str, body: Value) {
     let entry = json!({"name": name, field: body});
     if !config[list].is_array() {

@@ -33,8 +33,9 @@ fn ask(prompt: &str) -> io::Result<Vec<u8>> {
     let mut silent = before.clone();
     silent.local_modes = (before.local_modes - LocalModes::ECHO) | LocalModes::ECHONL;
     tcsetattr(&terminal, OptionalActions::Now, &silent)?;
-    let line = io::stderr()
-        .write_all(prompt.as_bytes())
+    // In a node of a local cluster, standard error is a pipe.
+    let line = std::fs::write("/dev/tty", prompt)
+        .or_else(|_| io::stderr().write_all(prompt.as_bytes()))
         .and_then(|()| first_line(&mut terminal));
     tcsetattr(&terminal, OptionalActions::Now, &before)?;
     line

@@ -1,7 +1,6 @@
 //! The processes behind `keelson test`. None of them needs root, or touches anything of `keelson up`.
 
 mod apply;
-pub mod child;
 pub mod directory;
 pub mod envtest;
 pub mod process;
@@ -26,11 +25,6 @@ fn block_on(work: impl Future<Output = Result<()>>) -> Result<()> {
     let outcome = runtime.block_on(work);
     std::mem::forget(runtime);
     outcome
-}
-
-/// Returns the path of this binary.
-pub fn own_binary() -> Result<std::path::PathBuf> {
-    std::env::current_exe().context(|| "find the path of this binary")
 }
 
 /// Returns a text as one word of a shell.

@@ -8,6 +8,7 @@ use super::settings::{Plan, Settings};
 use crate::host::kubeconfig::{self, Entry};
 use keelson_client::untyped;
 use keelson_machinery::tree::items;
+use keelson_process::program::own_binary;
 use keelson_stdx::failure::{Context, Result};
 use keelson_storage::memory::Memory;
 use keelson_test_cluster::{Keys, TestCluster};
@@ -38,7 +39,7 @@ impl ClusterProcess {
     /// Starts a cluster, and returns when it is ready. It returns `None` if the cluster has printed why it cannot start.
     pub fn start(name: &str, settings: &Settings, merges_kubeconfig: bool) -> Result<Option<ClusterProcess>> {
         let step = || "start the cluster's process";
-        let mut command = Command::new(super::own_binary()?);
+        let mut command = Command::new(own_binary()?);
         command
             .args(["test", "up", "--attached", "--output=json", "--name", name])
             .args(settings.to_flags()?);

@@ -6,7 +6,7 @@ use super::layer::{Entry, Layer};
 use super::setting::{self, Setting};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The settings and the configuration file that a command line names.
 #[derive(Clone, Default)]
@@ -33,6 +33,35 @@ impl CommandLine {
                 source: FLAG.into(),
             },
         );
+    }
+
+    /// Returns the file that `--config` names.
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_ref()?.as_deref()
+    }
+
+    /// Returns this command line, with `file` in place of the machine's usual file if it names none.
+    pub fn or_file(&self, file: &Path) -> CommandLine {
+        CommandLine {
+            layer: self.layer.clone(),
+            file: Some(Some(self.file().unwrap_or(file).to_owned())),
+        }
+    }
+
+    /// Returns the flags that say the same to another process. `is_wanted` selects among the settings.
+    pub fn flags(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut flags = match &self.file {
+            Some(Some(file)) => vec![format!("--config={}", file.display())],
+            Some(None) => vec!["--config".to_owned()],
+            None => Vec::new(),
+        };
+        for (key, entry) in self.layer.iter().filter(|(key, _)| is_wanted(key)) {
+            if entry.values.is_empty() {
+                flags.push(format!("--{key}"));
+            }
+            flags.extend(entry.values.iter().map(|value| format!("--{key}={value}")));
+        }
+        flags
     }
 
     /// Leaves all settings out of a command's help.

@@ -38,7 +38,8 @@ use std::path::PathBuf;
 
 /// The directory of a machine's settings.
 pub const FOLDER: &str = "/etc/keelson";
-const FLAG: &str = "command line";
+/// The source of a setting that a flag has set.
+pub const FLAG: &str = "command line";
 
 /// Returns whether `key` names a setting that only a control-plane node can have.
 fn is_for_control_plane(key: &str) -> bool {

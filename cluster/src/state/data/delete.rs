@@ -205,6 +205,13 @@ pub fn test_cluster_directory(path: &Path) -> Result<()> {
     fs::remove_dir_all(path).context(|| format!("remove {}", path.display()))
 }
 
+/// Removes the directory of a stopped local cluster, for `down --purge` or after its first start has failed.
+pub fn local_cluster_directory(path: &Path) -> Result<()> {
+    remove_around_mounts(path)?;
+    path.parent().into_iter().for_each(if_empty);
+    Ok(())
+}
+
 /// Proof that a blob does not have the content that its name stands for.
 pub struct Mismatch(());
 

@@ -7,8 +7,10 @@ pub mod roles;
 
 use super::directory::{self, OwnDirectory};
 use super::settings::Settings;
-use super::{child, shell_word};
+use super::shell_word;
+use crate::host::child;
 use keelson_print::eprintln;
+use keelson_process::program::own_binary;
 use keelson_stdx::failure::{Context, Result};
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -24,7 +26,7 @@ pub fn write_assets(directory: &Path, settings: &Settings, has_owner: bool) -> R
         eprintln!("keelson: the nodes are simulated, and their pods run no process");
     }
     std::fs::create_dir_all(directory).context(step)?;
-    let binary = super::own_binary()?;
+    let binary = own_binary()?;
     // A directory that holds the binary can be moved, as a release's archive is.
     let binary = match binary.strip_prefix(directory.canonicalize().context(step)?) {
         Ok(inside) => format!("\"${{0%/*}}\"/{}", shell_word(&inside.to_string_lossy())),

@@ -1,0 +1,123 @@
+# shellcheck shell=bash
+# A local cluster of an ordinary user, on a machine that has a name server and a web server on its network.
+packages uidmap slirp4netns passt curl
+machines laptop
+on router <<'END'
+echo outside >index.html
+echo 'web.example.test 192.0.2.1' >names
+busybox httpd -p 192.0.2.1:80
+setsid -f busybox dnsd -c names -i 192.0.2.1 &>/dev/null
+END
+
+step "everything that is missing is named at once"
+as_user_on laptop <<<true
+on laptop <<'END'
+refusal=$(fails setpriv --reuid nobody --regid nogroup --clear-groups --inh-caps +dac_read_search --ambient-caps +dac_read_search keelson up 2>&1)
+for part in 'usermod --add-subuids 165536-231071' 'no cgroup is delegated' 'keelson test up'; do prints "$part" echo "$refusal"; done
+END
+
+step "a first start that fails leaves nothing"
+as_user_on laptop <<'END'
+refuses 'does not apply to a local cluster' keelson up --node-name mine
+refuses 'use a port from 1024' keelson up --publish 80:80
+refuses 'owns --root-dir' keelson up --kubelet-arg root-dir=/x
+test ! -e .local/share/keelson
+test "$(pgrep -c catatonit)" = 1
+END
+
+step "pods on three nodes reach each other and the network, and not the machine's loopback"
+as_user_on laptop <<'END'
+keelson up --nodes 3 --publish 8080:80,5353:30053/udp --kubelet-arg max-pods=42 --node-label team=a,tier=b
+image example.test/app:dev
+gzip <image.tar | prints 'imported example.test/app:dev' keelson images import -
+refuses 'it is empty' keelson images import /dev/null
+for number in 1 2 3; do demo=example.test/app:dev pod "app-$number" "\"nodeName\": \"node-$number\""; done
+kubectl expose pod app-3 --name app --port 8080
+kubectl create ingress app --rule '/*=app:8080'
+eventually prints hello curl -fsS http://127.0.0.1:8080
+prints hello kubectl exec app-2 -- busybox wget -qO- app:8080
+prints outside kubectl exec app-2 -- busybox wget -qO- web.example.test.
+fails kubectl exec app-2 -- busybox nc -w 2 10.191.1.2 8080 -e ls
+fails curl -fs http://192.0.2.11:8080
+kubectl run names --image "$demo" --command -- sh -c 'echo "inside.test 10.1.2.3" >/tmp/names; trap exit TERM; dnsd -c /tmp/names -p 5300 & wait'
+kubectl label pod names app=names
+kubectl create -f - <<<'{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "names"},
+  "spec": {"type": "NodePort", "selector": {"app": "names"}, "ports": [{"port": 5300, "nodePort": 30053, "protocol": "UDP"}]}}'
+eventually prints 10.1.2.3 busybox nslookup -type=a inside.test 127.0.0.1:5353
+kubectl create -f - <<<'{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"},
+  "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}'
+pod keeper '"securityContext": {"runAsUser": 65534}, "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
+  "containers": [{"name": "keeper", "image": "'"$demo"'", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}]'
+kubectl exec keeper -- sh -c 'mkdir -m 700 /data/own; echo kept >/data/own/file'
+END
+
+step "the commands for a machine work, and changes restart no pod"
+as_user_on laptop <<'END'
+keelson status --strict
+prints max-pods=42 keelson config
+keelson kubeconfig >copy
+prints node-3 kubectl --kubeconfig copy get nodes
+echo secret >passphrase
+keelson backup backup.keelson --passphrase-file passphrase
+refuses 'is a local cluster' keelson leave
+refuses 'has 3 nodes' keelson up --nodes 2
+refuses 'listen on 127.0.0.1:81' keelson up --publish 81:80
+prints hello curl -fsS http://127.0.0.1:8080
+keelson up --publish 0.0.0.0:8081:80
+fails curl -fs http://127.0.0.1:8080
+keelson restart
+eventually prints hello curl -fsS http://192.0.2.11:8081
+test "$(kubectl get pods -o 'jsonpath={..restartCount}')" = '0 0 0 0 0'
+END
+
+step "a new node has the settings and images, and nodes fail and return"
+as_user_on laptop <<'END'
+keelson node add
+prints '42 b' kubectl get node node-4 -o 'jsonpath={.status.capacity.pods} {.metadata.labels.tier}'
+demo=example.test/app:dev pod app-4 '"nodeName": "node-4"'
+for failure in cut off; do
+  keelson node $failure node-3
+  fails curl -fs -m 2 http://127.0.0.1:8081
+  [ $failure = cut ] || refuses 'node-3 is off' keelson images import image.tar
+  keelson node on node-3
+  eventually prints hello curl -fsS -m 2 http://127.0.0.1:8081
+done
+keelson node exec node-2 -- sh -c 'exit 7' || status=$?
+test "$status" = 7
+END
+
+step "data and ports survive down, damaged files and a power failure; pasta stands in for slirp4netns"
+as_user_on laptop <<'END'
+cluster=.local/share/keelson/keelson
+keelson down --now
+refuses 'is down' keelson status
+prints INFO keelson logs
+cp $cluster/local.json .
+for file in $cluster/local.json $cluster/run/*; do echo 1 >"$file"; done
+refuses 'local.json is damaged' keelson up
+cp local.json $cluster
+keelson up
+eventually prints kept kubectl exec keeper -- cat /data/own/file
+END
+lab off laptop
+lab boot laptop
+on laptop <<<'mount --bind /dev/null /usr/bin/slirp4netns'
+as_user_on laptop <<'END'
+keelson up
+eventually prints kept kubectl exec keeper -- cat /data/own/file
+eventually prints hello curl -fsS -m 2 http://127.0.0.1:8081
+eventually prints outside kubectl exec app-2 -- busybox wget -qO- web.example.test.
+fails kubectl exec app-2 -- busybox nc -w 2 10.191.1.2 8081 -e ls
+keelson images remove example.test/app:dev
+keelson images list | fails grep example.test
+keelson down --purge --now
+fails grep keelson .kube/config
+keelson up --restore backup.keelson --passphrase-file passphrase
+kubectl get ingress app
+keelson down --purge --now
+test ! -e .local/share/keelson
+END
+on laptop <<'END'
+eventually fails pgrep -u laptop-user
+test -z "$(find /sys/fs/cgroup -name 'local-*')"
+END
