@@ -41,6 +41,10 @@ const SCRIPTS: &[(&str, Binary)] = &[
     ("scale/failover", Binary::Variable),
     ("scale/run", Binary::Variable),
     ("scheduler/run", Binary::Built),
+    ("test-clusters/operators", Binary::NotMeasured),
+    ("test-clusters/rootless", Binary::Flag("--keelson")),
+    ("test-clusters/run", Binary::Flag("--keelson")),
+    ("test-clusters/specs", Binary::NotMeasured),
 ];
 
 fn bench_directory() -> PathBuf {

@@ -36,3 +36,9 @@ fn the_example_for_rust_passes() {
 fn the_specs_of_controller_runtime_pass() {
     run_script("bench/test-clusters/specs", &[KEELSON]);
 }
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs Go")]
+fn the_suites_of_operators_get_the_verdicts_of_stock() {
+    run_script("bench/test-clusters/operators", &[KEELSON]);
+}
