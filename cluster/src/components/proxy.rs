@@ -1,5 +1,6 @@
 //! The Service proxy.
 
+use super::supervisor::Trouble;
 use super::{Context, Identity};
 use crate::operations::options::proxy::Tuning;
 use crate::state::Part;
@@ -7,6 +8,7 @@ use keelson_proxy::{Family, Options, PodTraffic};
 use keelson_stdx::failure::Context as _;
 use keelson_upstream::Features;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 /// The port on which load balancers check whether a node forwards traffic.
 const HEALTH_PORT: u16 = 10256;
@@ -27,7 +29,9 @@ pub fn start(ctx: &Context, tuning: Option<Tuning>) {
         return;
     }
     let opens_ports = state.cluster.is_enabled(Part::MetricsPorts);
+    let supervisor = ctx.supervisor.clone();
     let mut options = Options {
+        report_failure: Arc::new(move |error| supervisor.set_trouble("proxy", error.map(Trouble::Passing))),
         features: Features::new(state.cluster.kubernetes()),
         healthz_address: opens_ports.then_some((Ipv4Addr::UNSPECIFIED, HEALTH_PORT).into()),
         second_metrics_address: opens_ports.then_some((Ipv4Addr::LOCALHOST, super::monitoring::PROXY_PORT).into()),

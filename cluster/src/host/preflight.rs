@@ -153,13 +153,14 @@ pub fn disk(dir: &Path) -> Result<()> {
     )))
 }
 
-/// Returns whether nftables can look up a packet's socket (`CONFIG_NFT_SOCKET`).
+/// Returns whether nftables can look up the socket at another address than a packet's. That takes `CONFIG_NFT_SOCKET`,
+/// and a change of the packet, which newer kernels forbid in a user namespace.
 pub fn has_socket_lookup() -> bool {
     keelson_process::tool(
         "nft",
         &[
             "-c",
-            "table inet keelson-check { chain c { socket transparent 0 counter; }; }",
+            "table inet keelson-check { chain c { ip daddr set 127.0.0.1 socket transparent 0 counter; }; }",
         ],
     )
     .is_ok()

@@ -5,6 +5,7 @@ use keelson_metrics::Registry;
 use keelson_nftables::Family;
 use keelson_upstream::Features;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 /// Opens a port. `[::]` should accept IPv4 too.
 pub type Listen = fn(SocketAddr) -> std::io::Result<std::net::TcpListener>;
@@ -50,6 +51,8 @@ pub struct Options {
     /// Opens those two and the health check ports. A caller can keep them open across an upgrade this way.
     pub listen: Listen,
     pub metrics: Registry,
+    /// Receives the error while rules keep failing to be written, and `None` once they are written again.
+    pub report_failure: Arc<dyn Fn(Option<String>) + Send + Sync>,
     /// A second address for the pages of `metrics_address`.
     pub second_metrics_address: Option<SocketAddr>,
     /// The body of `/configz`.
@@ -83,6 +86,7 @@ impl Options {
             bind_hard_fail: false,
             listen: std::net::TcpListener::bind,
             metrics: Registry::default(),
+            report_failure: Arc::new(drop),
             second_metrics_address: None,
             configz: String::new(),
             features: Features::default(),

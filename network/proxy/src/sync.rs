@@ -20,6 +20,8 @@ use std::time::{Duration, Instant};
 
 const RETRY_FIRST: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(10);
+/// How many transactions in a row must fail before that is reported. A race with another program fails one.
+const FAILURES_BEFORE_REPORT: u32 = 3;
 
 pub struct Proxy<'a> {
     options: &'a Options,
@@ -64,11 +66,19 @@ impl<'a> Proxy<'a> {
         let watch = self.table.watch().map_err(Error::Watch)?;
         loop {
             let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
+            let mut failures = 0;
             while let Err(error) = self.sync().await {
+                failures += 1;
+                if failures >= FAILURES_BEFORE_REPORT {
+                    (self.options.report_failure)(Some(format!("write the rules of Services: {error}")));
+                }
                 tracing::warn!(%error, "write rules; replacing the table");
                 self.status.metrics.failed();
                 self.replace = true;
                 tokio::time::sleep(backoff.next_pause()).await;
+            }
+            if failures >= FAILURES_BEFORE_REPORT {
+                (self.options.report_failure)(None);
             }
             tokio::select! {
                 () = self.objects.queue.wake.notified() => {}
