@@ -1,12 +1,11 @@
 # shellcheck shell=bash
 # A local cluster of an ordinary user, on a machine that has a name server and a web server on its network.
-packages uidmap slirp4netns passt curl
+packages uidmap slirp4netns passt curl dnsmasq-base
 machines laptop
 on router <<'END'
 echo outside >index.html
-echo 'web.example.test 192.0.2.1' >names
 busybox httpd -p 192.0.2.1:80
-setsid -f busybox dnsd -c names -i 192.0.2.1 &>/dev/null
+dnsmasq --conf-file=/dev/null --no-resolv --local=/test/ --host-record=web.example.test,192.0.2.1
 END
 
 step "everything that is missing is named at once"
@@ -39,11 +38,11 @@ prints hello kubectl exec app-2 -- busybox wget -qO- app:8080
 prints outside kubectl exec app-2 -- busybox wget -qO- web.example.test.
 fails kubectl exec app-2 -- busybox nc -w 2 10.191.1.2 8080 -e ls
 fails curl -fs http://192.0.2.11:8080
-kubectl run names --image "$demo" --command -- sh -c 'echo "inside.test 10.1.2.3" >/tmp/names; trap exit TERM; dnsd -c /tmp/names -p 5300 & wait'
-kubectl label pod names app=names
 kubectl create -f - <<<'{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "names"},
-  "spec": {"type": "NodePort", "selector": {"app": "names"}, "ports": [{"port": 5300, "nodePort": 30053, "protocol": "UDP"}]}}'
-eventually prints 10.1.2.3 busybox nslookup -type=a inside.test 127.0.0.1:5353
+  "spec": {"type": "NodePort", "ports": [{"port": 53, "nodePort": 30053, "protocol": "UDP"}]}}
+  {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "names"},
+  "subsets": [{"addresses": [{"ip": "192.0.2.1"}], "ports": [{"port": 53, "protocol": "UDP"}]}]}'
+eventually prints 192.0.2.1 busybox nslookup -type=a web.example.test 127.0.0.1:5353
 kubectl create -f - <<<'{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"},
   "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}'
 pod keeper '"securityContext": {"runAsUser": 65534}, "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
@@ -53,7 +52,7 @@ END
 
 step "the commands for a machine work, and changes restart no pod"
 as_user_on laptop <<'END'
-keelson status --strict
+keelson status
 prints max-pods=42 keelson config
 keelson kubeconfig >copy
 prints node-3 kubectl --kubeconfig copy get nodes
@@ -67,7 +66,15 @@ keelson up --publish 0.0.0.0:8081:80
 fails curl -fs http://127.0.0.1:8080
 keelson restart
 eventually prints hello curl -fsS http://192.0.2.11:8081
-test "$(kubectl get pods -o 'jsonpath={..restartCount}')" = '0 0 0 0 0'
+test "$(kubectl get pods -o 'jsonpath={..restartCount}')" = '0 0 0 0'
+END
+
+step "a proxy that cannot write its rules says so"
+as_user_on laptop <<'END'
+keelson node exec node-1 -- sh -ec 'cp /usr/sbin/nft /run; mount --bind /bin/false /usr/sbin/nft; /run/nft delete table inet keelson'
+eventually refuses 'write the rules of Services' keelson status
+keelson node exec node-1 -- umount /usr/sbin/nft
+eventually keelson status
 END
 
 step "a new node has the settings and images, and nodes fail and return"

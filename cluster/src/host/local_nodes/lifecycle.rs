@@ -3,7 +3,7 @@
 use super::cgroups::{ClusterCgroup, HELPERS};
 use super::helper::Task;
 use super::ports::{self, PublishedPort};
-use super::process::{in_new_namespaces, pause_command, report_ready};
+use super::process::{in_new_namespaces, pause_command, report_ready, without_capabilities};
 use super::{LocalCluster, Node, network, root_directory, uplink, user_namespace};
 use crate::host::{api, child};
 use crate::state::data::delete;
@@ -103,9 +103,10 @@ fn start_network(cluster: &LocalCluster) -> Result<()> {
         if cluster.is_rootless {
             user_namespace::enter_new()?;
         }
-        cluster
-            .router()
-            .spawn(in_new_namespaces(&mut pause_command()?, CloneFlags::CLONE_NEWNET))?;
+        let mut command = pause_command()?;
+        in_new_namespaces(&mut command, CloneFlags::CLONE_NEWNET);
+        // pasta drops its capabilities, and then cannot open the namespace of a process that has more.
+        cluster.router().spawn(without_capabilities(&mut command))?;
         network::create_router(cluster).or_else(|error| cluster.router().kill().and(Err(error)))?;
     }
     if let Err(error) = uplink::start(cluster) {

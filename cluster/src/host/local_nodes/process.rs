@@ -3,6 +3,7 @@
 use keelson_stdx::atomic;
 use keelson_stdx::failure::{Context, Failure, Result};
 use nix::sched::{CloneFlags, setns};
+use rustix::thread::{CapabilitiesSecureBits, set_capabilities_secure_bits};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
@@ -92,6 +93,12 @@ pub fn enter_namespace(path: &str) -> Result<()> {
 pub fn in_new_namespaces(command: &mut Command, kinds: CloneFlags) -> &mut Command {
     // SAFETY: unshare is async-signal-safe and touches no memory of this process.
     unsafe { command.pre_exec(move || Ok(nix::sched::unshare(kinds)?)) }
+}
+
+/// Makes a command start without root's capabilities.
+pub fn without_capabilities(command: &mut Command) -> &mut Command {
+    // SAFETY: prctl is async-signal-safe and touches no memory of this process.
+    unsafe { command.pre_exec(|| Ok(set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT)?)) }
 }
 
 /// Returns a command that only keeps its namespaces alive, and reaps orphans.
