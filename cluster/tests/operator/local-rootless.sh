@@ -119,7 +119,7 @@ keelson images remove example.test/app:dev
 keelson images list | fails grep example.test
 keelson down --purge --now
 fails grep keelson .kube/config
-keelson up --restore backup.keelson --passphrase-file passphrase
+keelson up --nodes 2 --restore backup.keelson --passphrase-file passphrase
 kubectl get ingress app
 keelson down --purge --now
 test ! -e .local/share/keelson

@@ -2,14 +2,16 @@
 
 use super::record::Record;
 use super::{images, in_parallel, run, settings, state_of, subcommand};
-use crate::host::kubeconfig;
 use crate::host::local_nodes::helper::{self, Task};
 use crate::host::local_nodes::ports::PublishedPort;
 use crate::host::local_nodes::{LocalCluster, NODES_MAX, Node, requirements};
+use crate::host::{api, kubeconfig};
 use crate::state::State;
 use crate::state::config::{CommandLine, Settings};
 use crate::state::data::delete;
 use crate::state::layout::{DATA_ROOT, Layout};
+use crate::state::pki::Pki;
+use keelson_client::untyped;
 use keelson_print::{eprintln, println};
 use keelson_process::program::own_binary;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -206,6 +208,15 @@ pub fn turn_on(cluster: &LocalCluster, node: Node, flags: &[String]) -> Result<(
         return run(cluster, node, "up", flags).map(drop);
     }
     println!("  joining {node}");
+    // A restored backup or an interrupted join may have left a Node, whose name could not be taken.
+    api::block_on(async {
+        let keys = Pki::of(&cluster.layout(Node::CONTROL_PLANE)?);
+        let admin = api::admin_at(
+            &PublishedPort::for_api(control_plane.api_port).address.to_string(),
+            &keys,
+        )?;
+        untyped::delete(&admin, &format!("{}/{node}", api::NODES)).await
+    })?;
     let join_line = run(cluster, Node::CONTROL_PLANE, "token", &["create", "--ttl=10m"])?;
     let token = join_line.split_whitespace().next_back().unwrap_or_default();
     let token_file = cluster.path_in(node, TOKEN_FILE);
