@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"syscall"
 
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 )
@@ -21,7 +22,15 @@ func measureEnvtest(figures *figures, etcd string, apiServer string, definitionF
 	// Parsing the files involves no server, so it has a row of its own.
 	files := envtest.CRDInstallOptions{Paths: definitionFiles, ErrorIfPathMissing: true}
 	figures.time("envtest: read the files of the CRDs", func() { check(envtest.ReadCRDFiles(&files)) })
+	before := ownProcessorMilliseconds()
 	figures.time(fmt.Sprintf("envtest: install %d CRDs", len(files.CRDs)), func() {
 		must(envtest.InstallCRDs(environment.Config, envtest.CRDInstallOptions{CRDs: files.CRDs}))
 	})
+	figures.add("the client's own processor time for that, ms", ownProcessorMilliseconds()-before)
+}
+
+func ownProcessorMilliseconds() float64 {
+	var usage syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e6
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	runtimelog "sigs.k8s.io/controller-runtime/pkg/log"
 )
 
 // figures holds the samples of each row, in the order in which the rows were first measured.
@@ -63,6 +65,8 @@ func main() {
 	apiServer := flag.String("apiserver", "", "the stock kube-apiserver; without it, only Keelson is measured")
 	rounds := flag.Int("rounds", 5, "the number of rounds")
 	flag.Parse()
+	// Without a logger, controller-runtime prints a stack after 30 seconds.
+	runtimelog.SetLogger(runtimelog.Log.WithSink(runtimelog.NullLogSink{}))
 
 	ours := &figures{samples: map[string][]float64{}}
 	stock := &figures{samples: map[string][]float64{}}

@@ -129,6 +129,10 @@ pub fn serve(
             .context(|| "redirect the standard error")?;
         drop(terminal);
         announce(&description);
+        keelson_allocator::release_free_pages();
+        if let Err(error) = keelson_process::memory::release_start_up() {
+            tracing::debug!(%error, "release the memory of the start");
+        }
         Err(cluster.failed().await)
     };
     let outcome = super::block_on(async {
