@@ -51,18 +51,25 @@ pub async fn between(from: &Kind, to: &Kind, object: &mut Value) -> Result<(), A
     }
 }
 
+/// Converts a custom object by its kind's webhook, if there is one. It neither prunes nor defaults.
+pub async fn call_webhook(custom: &Custom, object: &mut Value, version: &str) -> Result<(), ApiError> {
+    let Some(converter) = custom.converter() else {
+        return Ok(());
+    };
+    let api_version = format!("{}/{version}", custom.definition.group);
+    converter
+        .convert(std::slice::from_mut(object), &api_version)
+        .await
+        .map_err(failed)
+}
+
 /// Converts a custom object from the version that it names, then prunes and defaults it.
 pub async fn to_version(custom: &Custom, object: &mut Value, version: &str) -> Result<(), ApiError> {
     if version_of(object) == version {
         return Ok(());
     }
     let api_version = format!("{}/{version}", custom.definition.group);
-    if let Some(converter) = custom.converter() {
-        converter
-            .convert(std::slice::from_mut(object), &api_version)
-            .await
-            .map_err(failed)?;
-    }
+    call_webhook(custom, object, version).await?;
     // Pruning treats the object as a stored one, which always has a generation.
     let is_new = meta::generation(object) == 0;
     custom.convert(object, &api_version, version).map_err(failed)?;

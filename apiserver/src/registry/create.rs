@@ -61,7 +61,7 @@ impl Registry {
         ask.resource.strategy().default_gated(&self.features, &mut object);
         size::check(&object, None).await?;
         if !applied {
-            managed_fields::record(&ask, None, &mut object).await?;
+            managed_fields::record(&ask, self.features.version(), None, &mut object).await?;
         }
         let entries = object["metadata"].get("managedFields").cloned();
         // Before there is a name or a uid, as upstream: a refusal then has the same words each time, and events of it

@@ -6,6 +6,7 @@ use keelson_apply::schema_cursor::SchemaCursor;
 use keelson_kinds::{Kind, Representation, conversion};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{convert, meta, resources, tree};
+use keelson_upstream::KubernetesVersion;
 use serde_json::Value;
 use std::sync::OnceLock;
 
@@ -62,7 +63,7 @@ impl<'a> Others<'a> {
             return Err(ApiError::internal("managed fields need too many conversions"));
         }
         let mut converted = wanted.0.clone();
-        conversion::to_version(custom, &mut converted, &wanted.1).await?;
+        conversion::call_webhook(custom, &mut converted, &wanted.1).await?;
         self.fetched.push((wanted, converted));
         Ok(true)
     }
@@ -86,6 +87,15 @@ impl Versions for Others<'_> {
         }
     }
 
+    fn check_version(&self, api_version: &str) -> Result<(), String> {
+        if self.kind.custom().is_some() && split(api_version).0 == self.kind.group && self.node(api_version).is_none() {
+            return Err(format!(
+                "request to convert CR to an invalid group/version: {api_version}"
+            ));
+        }
+        Ok(())
+    }
+
     fn convert(&self, object: &Value, api_version: &str) -> Result<Value, String> {
         let mut object = object.clone();
         let to = split(api_version);
@@ -102,7 +112,11 @@ impl Versions for Others<'_> {
             {
                 return self.by_webhook((object, to.1.to_owned()));
             }
-            Representation::Custom(custom) => custom.convert(&mut object, api_version, to.1)?,
+            Representation::Custom(_) => {
+                if let Some(fields) = object.as_object_mut() {
+                    fields.insert("apiVersion".into(), api_version.into());
+                }
+            }
         }
         Ok(object)
     }
@@ -163,15 +177,26 @@ fn with_write<T>(ask: &WriteRequest, others: &Others, f: impl FnOnce(&Write) -> 
 }
 
 /// After a create, an update or a patch.
-pub(super) async fn record(ask: &WriteRequest, live: Option<&Value>, new: &mut Value) -> Result<(), ApiError> {
+pub(super) async fn record(
+    ask: &WriteRequest,
+    kubernetes: KubernetesVersion,
+    live: Option<&Value>,
+    new: &mut Value,
+) -> Result<(), ApiError> {
     let mut others = Others::new(&ask.resource);
     let sent = conversion::by_webhook(&ask.resource)
         .map(|_| new.clone())
         .unwrap_or_default();
     loop {
-        with_write(ask, &others, |write| managed::update(write, live, new))?;
+        let is_recorded = with_write(ask, &others, |write| managed::update(write, live, new))?;
         match others.fetch_missing().await {
-            Ok(false) => return Ok(()),
+            Ok(false) => {
+                // Earlier versions of upstream drop all entries when they cannot update them.
+                if !is_recorded && kubernetes >= KubernetesVersion::V1_37 {
+                    tree::keep_in(new, live.unwrap_or(&Value::Null), "metadata", "managedFields");
+                }
+                return Ok(());
+            }
             Ok(true) => new.clone_from(&sent),
             Err(error) => {
                 // A write in the storage version must succeed without the webhook, for example to remove a finalizer.

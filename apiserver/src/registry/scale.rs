@@ -102,7 +102,7 @@ impl Registry {
             let (mut scale, old) = (scale.clone(), scale_to_change(&ask.resource, &current.value)?);
             super::update::check_uid(ask, &scale, meta::uid(&old))?;
             if !owned {
-                managed_fields::record(ask, Some(&old), &mut scale).await?;
+                managed_fields::record(ask, self.features.version(), Some(&old), &mut scale).await?;
             }
             self.admit_whole(ask, Operation::Update, &mut scale, Some(&old)).await?;
             let replicas = scale["spec"]["replicas"].as_i64().unwrap_or(0);

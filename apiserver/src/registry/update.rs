@@ -102,7 +102,7 @@ impl Registry {
         keelson_kinds::default(r, &mut new);
         size::check(&new, Some(old)).await?;
         if !owned {
-            managed_fields::record(ask, Some(old), &mut new).await?;
+            managed_fields::record(ask, self.features.version(), Some(old), &mut new).await?;
         }
         let entries = new["metadata"].get("managedFields").cloned();
         // Admission first: what it adds must not escape the strategy (upstream: rest.DefaultUpdatedObjectInfo).

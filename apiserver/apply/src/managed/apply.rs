@@ -13,6 +13,7 @@ use super::{Write, go, kind_of, remove_system_fields};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// Who owns what an object had before anybody applied it.
 const BEFORE: &str = "before-first-apply";
@@ -39,6 +40,7 @@ pub fn apply(write: &Write, live: Option<&Value>, body: &Value, force: bool) -> 
     let stored = entries::read(list, &texts, Some(list)).map_err(failed("failed to decode managed fields"))?;
     let stored = first_apply(write, live, stored)?;
     check_body(write, live, body)?;
+    check_other_versions(write, live, &stored).map_err(plain)?;
     let done = match merged(write, live, body, stored.clone(), force) {
         Err(Failure::Conflicts(mut conflicts)) if write.manager == KUBECTL => {
             match last_applied::without_own(write, live, &mut conflicts) {
@@ -107,6 +109,20 @@ fn check_body(write: &Write, live: &Value, body: &Value) -> Result<(), ApiError>
     };
     validate(write.node, body, Duplicates::Refused).map_err(|e| wrong("patch", body, e))?;
     write.check_stored(live).map_err(|e| wrong("live", live, e))
+}
+
+/// Fails if a live custom object does not fit a version in which a manager has written it, as upstream does.
+fn check_other_versions(write: &Write, live: &Value, entries: &[Entry]) -> Result<(), String> {
+    entries
+        .iter()
+        .try_for_each(|entry| write.versions.check_version(entry.api_version))?;
+    let is_other = |version: &&str| {
+        *version != write.api_version && write.node.type_id().is_none() && write.node_in(version).is_some()
+    };
+    let versions: BTreeSet<&str> = entries.iter().map(|entry| entry.api_version).filter(is_other).collect();
+    versions
+        .into_iter()
+        .try_for_each(|version| write.convert(live, version).map(drop))
 }
 
 /// An object of the kind that nobody filled.

@@ -72,6 +72,10 @@ pub trait Versions {
     fn node(&self, api_version: &str) -> Option<SchemaCursor<'_>>;
     /// The object in that version, from whichever version it says to have.
     fn convert(&self, object: &Value, api_version: &str) -> Result<Value, String>;
+    /// Fails for a version that no entry may name. By default, the entries of an unknown version are dropped instead.
+    fn check_version(&self, _api_version: &str) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// A kind with one version.
@@ -163,6 +167,15 @@ impl<'a> Write<'a> {
             Some(id) if !go::may_lack_keys(id) => Ok(()),
             _ => validate(self.node, object, Duplicates::Allowed),
         }
+    }
+
+    /// Returns an object in another version. A custom object must fit that version's schema, which nothing has pruned it by.
+    fn convert(&self, object: &Value, api_version: &str) -> Result<Value, String> {
+        let converted = self.versions.convert(object, api_version)?;
+        if let Some(node) = self.node_in(api_version).filter(|node| node.type_id().is_none()) {
+            validate(node, &converted, Duplicates::Refused)?;
+        }
+        Ok(converted)
     }
 
     /// The schema in any version, `None` where that is not served any more.

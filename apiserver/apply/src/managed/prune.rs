@@ -17,7 +17,9 @@ pub(super) fn prune(write: &Write, merged: Value, last: &mut Entry, entries: &mu
     };
     let mut last = last.set(Some(node))?.clone();
     last.add_declared(Some(node));
-    let merged = in_version(write, &merged, write.api_version, version)?.into_owned();
+    let merged = in_version(write, &merged, write.api_version, version)
+        .map_err(|error| format!("failed to convert merged object to last applied version: {error}"))?
+        .into_owned();
     let mut pruned = merged.clone();
     remove(Some(node), &mut pruned, &last);
     // First in this version, because a conversion may need what the manager still holds.
@@ -72,6 +74,6 @@ fn missing<'a>(node: SchemaCursor<'a>, whole: &'a Value, part: &'a Value) -> Set
 fn in_version<'a>(write: &Write, object: &'a Value, from: &str, to: &str) -> Result<Cow<'a, Value>, String> {
     match from == to {
         true => Ok(Cow::Borrowed(object)),
-        false => write.versions.convert(object, to).map(Cow::Owned),
+        false => write.convert(object, to).map(Cow::Owned),
     }
 }

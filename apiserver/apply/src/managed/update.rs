@@ -22,13 +22,17 @@ const ANCIENT: &str = "ancient-changes";
 ///
 /// A client may send entries of its own, or an empty list to forget them. An object without entries gets none until
 /// somebody applies it, unless it is created.
-pub fn update(write: &Write, live: Option<&Value>, new: &mut Value) {
+///
+/// Returns whether that has worked. If not, the object has no entries, and is still to be written.
+pub fn update(write: &Write, live: Option<&Value>, new: &mut Value) -> bool {
     let sent = meta::unset(new, "managedFields");
-    // Upstream too writes the object without entries rather than not at all.
-    let list = managed_fields(write, live, sent, new).unwrap_or_default();
+    let Ok(list) = managed_fields(write, live, sent, new) else {
+        return false;
+    };
     if !list.is_empty() {
         meta::set(new, "managedFields", list);
     }
+    true
 }
 
 /// The error of a list of entries that does not decode, for the warning after admission changed it.
@@ -67,6 +71,9 @@ fn managed_fields(write: &Write, live: Option<&Value>, sent: Option<Value>, new:
     if entries.is_empty() && live.is_some() {
         return Ok(Vec::new());
     }
+    entries
+        .iter()
+        .try_for_each(|entry| write.versions.check_version(entry.api_version))?;
     record(write, &mut entries, live, new)?;
     Ok(entries::write(entries))
 }
@@ -138,8 +145,10 @@ pub(super) fn release<'a>(
     let mut converted: Vec<(&str, Value, Value)> = Vec::new();
     for e in entries.iter().filter(|e| e.api_version != write.api_version) {
         if !converted.iter().any(|(version, ..)| *version == e.api_version) {
-            let convert = |object| write.versions.convert(object, e.api_version);
-            converted.push((e.api_version, convert(objects.0)?, convert(objects.1)?));
+            let convert = |object| write.convert(object, e.api_version);
+            let old = convert(objects.0)?;
+            let new = convert(objects.1).map_err(|error| format!("failed to convert new object: {error}"))?;
+            converted.push((e.api_version, old, new));
         }
     }
     let mut others = Vec::with_capacity(converted.len());

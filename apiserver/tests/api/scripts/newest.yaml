@@ -106,3 +106,37 @@ reviews:
   - [422, {metadata: {name: a.static.k8s.io}}]
   - [201, {}]
 - {do: POST /apis/authorization.k8s.io/v1/subjectaccessreviews, body: {spec: {user: a, nonResourceAttributes: {path: /a, verb: get}}}, ignore: metadata}
+
+# A manager has written an object in a version that lacks one of its fields.
+old-managers:
+- do: POST /apis/apiextensions.k8s.io/v1/customresourcedefinitions
+  body:
+    metadata: {name: lamps.versions.example.com}
+    spec:
+      group: versions.example.com
+      scope: Namespaced
+      names: {plural: lamps, kind: Lamp}
+      versions:
+      - name: v1
+        served: true
+        storage: false
+        schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}}}}
+      - name: v2
+        served: true
+        storage: true
+        schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}, color: {type: string}}}}
+- {do: GET /apis/versions.example.com/v2/~/lamps, await: true}
+- {do: "APPLY /apis/versions.example.com/v1/~/lamps/a?fieldManager=old", body: {apiVersion: versions.example.com/v1, kind: Lamp, size: 1}}
+- do: APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=new
+  body: &lamp {apiVersion: versions.example.com/v2, kind: Lamp}
+  cases:
+  - [500, {color: red}]
+  - [200, {size: 1}]
+- {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=old", body: *lamp, cases: [[500, {color: red}]]}
+- {do: "PATCH /apis/versions.example.com/v2/~/lamps/a?fieldManager=new", body: {color: red}}
+- {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=old", body: *lamp, code: 500}
+- do: JSON-PATCH /apis/apiextensions.k8s.io/v1/customresourcedefinitions/lamps.versions.example.com
+  body: [{op: replace, path: /spec/versions/0/name, value: v3}]
+  ignore: managedFields|conditions
+- {do: GET /apis/versions.example.com/v3/~/lamps/a, await: true}
+- {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=new", body: *lamp, code: 500}

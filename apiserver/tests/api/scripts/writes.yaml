@@ -233,3 +233,32 @@ system-fields:
 - do: POST /apis/apps/v1/~/replicasets
   body: {metadata: {name: a}, spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: *pod}}}
 - {do: PUT /apis/apps/v1/~/replicasets/a/scale, body: {metadata: {name: a, uid: other}}, code: 409, ignore: message}
+
+# A manager has written an object in a version that lacks one of its fields.
+old-managers:
+- do: POST /apis/apiextensions.k8s.io/v1/customresourcedefinitions
+  body:
+    metadata: {name: lamps.versions.example.com}
+    spec:
+      group: versions.example.com
+      scope: Namespaced
+      names: {plural: lamps, kind: Lamp}
+      versions:
+      - name: v1
+        served: true
+        storage: false
+        schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}}}}
+      - name: v2
+        served: true
+        storage: true
+        schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}, color: {type: string}}}}
+- {do: GET /apis/versions.example.com/v2/~/lamps, await: true}
+- {do: "APPLY /apis/versions.example.com/v1/~/lamps/a?fieldManager=old", body: {apiVersion: versions.example.com/v1, kind: Lamp, size: 1}}
+- do: APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=new
+  body: &lamp {apiVersion: versions.example.com/v2, kind: Lamp}
+  cases:
+  - [500, {color: red}]
+  - [200, {size: 1}]
+- {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=old", body: *lamp, cases: [[500, {color: red}]]}
+- {do: "PATCH /apis/versions.example.com/v2/~/lamps/a?fieldManager=new", body: {color: red}}
+- {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=old", body: *lamp, code: 200}
