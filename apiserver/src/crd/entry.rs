@@ -3,6 +3,9 @@
 use keelson_kinds::Kind;
 use keelson_kinds::crd::is_true;
 use keelson_kinds::stored::{self, Object};
+use keelson_machinery::codec::{self, Projection};
+use keelson_machinery::meta;
+use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
 use keelson_webhooks::Dialer;
 use serde_json::Value;
@@ -21,15 +24,9 @@ impl Entry {
     /// `before` is the last state of the same definition, whose kinds stay what they are when nothing about them changed:
     /// watches of them go on. `None` when the stored object is damaged.
     pub fn read(object: &Object, before: Option<&Arc<Entry>>, dialer: &Dialer) -> Option<Entry> {
-        let kind = super::kind().ok()?;
-        let mut definition = stored::decode(kind, &object.value.unpack(), object.revision)
+        let definition = without_schemas(object)
             .inspect_err(|error| tracing::error!(name = object.meta.name, %error, "read a definition"))
             .ok()?;
-        for version in definition["spec"]["versions"].as_array_mut().into_iter().flatten() {
-            if let Some(version) = version.as_object_mut() {
-                version.remove("schema");
-            }
-        }
         let same = before.filter(|b| facts(&b.definition) == facts(&definition));
         let converter =
             || super::conversion::WebhookConverter::for_conversion(&definition["spec"]["conversion"], dialer);
@@ -55,6 +52,27 @@ impl Entry {
     pub fn name(&self) -> &str {
         text(&self.definition["metadata"]["name"])
     }
+}
+
+/// Decodes a definition, but not its schemas.
+fn without_schemas(object: &Object) -> Result<Value, ApiError> {
+    let kind = super::kind()?;
+    let bytes = object.value.unpack();
+    let is_v1_message = codec::unwrap_envelope(&bytes).is_ok_and(|envelope| envelope.api_version == kind.api_version());
+    let fields = kind
+        .type_id()
+        .and_then(|id| Projection::parse(id, "*,spec(*,versions(*,-schema))").ok());
+    let mut definition = match fields.filter(|_| is_v1_message && !object.is_damaged) {
+        Some(fields) => object.project(kind, &fields)?,
+        None => stored::decode(kind, &bytes, object.revision)?,
+    };
+    meta::set(&mut definition, "resourceVersion", object.revision.to_string());
+    for version in definition["spec"]["versions"].as_array_mut().into_iter().flatten() {
+        if let Some(version) = version.as_object_mut() {
+            version.remove("schema");
+        }
+    }
+    Ok(definition)
 }
 
 /// All that the kinds follow from. A spec is known by its generation.
