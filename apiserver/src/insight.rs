@@ -73,6 +73,10 @@ impl Source {
 
 #[async_trait::async_trait]
 impl Cluster for Source {
+    fn is_for_tests(&self) -> bool {
+        self.api().is_ok_and(|api| api.registry.test_group.get().is_some())
+    }
+
     fn kinds(&self) -> Vec<Arc<Kind>> {
         let (catalogue, mut seen) = (self.api().map(|api| api.registry.catalogue()), HashSet::new());
         // The preferred version comes first. The storage version may not be served at all.

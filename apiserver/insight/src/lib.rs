@@ -64,6 +64,8 @@ pub trait Cluster: Send + Sync {
     async fn kubelet(&self, tenant: &str, node: &str, path: &str) -> Result<keelson_client::Body, String>;
     /// What is wrong with the datastore.
     fn store_trouble(&self) -> Option<StoreTrouble>;
+    /// Whether this is a test cluster, whose nodes are simulated.
+    fn is_for_tests(&self) -> bool;
     /// A client with the rights of the scheduler.
     fn scheduler_client(&self) -> Option<keelson_client::Client>;
 }

@@ -118,6 +118,15 @@ impl Pods {
             key, pod, client, path, ..
         } = assignment;
         let obstacle = match &behavior {
+            Err(reason) if pod_status::has_started(pod) => {
+                self.events.event(
+                    &object_ref(assignment.typed),
+                    "Warning",
+                    "Failed",
+                    format!("Error: {reason}"),
+                );
+                None
+            }
             Err(reason) => Some(Obstacle::Configuration(reason.clone())),
             Ok(_) if pod_status::has_started(pod) => None,
             Ok(_) => references::first_missing(client, pod).await?,

@@ -42,6 +42,8 @@ const EVENTS_MAX: u64 = 100;
 struct Survey<'a> {
     view: &'a View,
     now: Timestamp,
+    /// [`SETTLE_SECONDS`], or 0 in a test cluster, which may not live that long.
+    settle_seconds: i64,
     /// In the order of their keys.
     pods: Arc<[Arc<Object>]>,
     /// By [`Problem::identity`].
@@ -77,6 +79,11 @@ pub async fn survey(view: &View) -> Result<Vec<Problem>> {
     let mut survey = Survey {
         view,
         now: Timestamp::now(),
+        settle_seconds: if view.unchecked().is_for_tests() {
+            0
+        } else {
+            SETTLE_SECONDS
+        },
         pods: pods.into(),
         problems: BTreeMap::new(),
         problem_bytes: 0,
@@ -127,6 +134,9 @@ pub async fn list(view: &View) -> Result<List> {
     }
     if !view.namespace.is_empty() && !view.may_list("", "pods", &view.namespace).await {
         view.warn("you may not list pods in this namespace, so their problems are not shown".into());
+    }
+    if view.unchecked().is_for_tests() {
+        view.warn("the nodes are simulated: pods have no logs, and fail as --pods or their annotation says".into());
     }
     let shown = worst_of_each_namespace(&problems);
     shown.into_iter().map(|problem| view.keep(problem.item())).collect()
@@ -222,9 +232,10 @@ impl Survey<'_> {
         let (kind, decode, now) = (built_in(plural)?, decoder(plural, WITHOUT_MANAGED_FIELDS)?, self.now);
         let mut objects = self.view.list(kind).await?;
         objects.retain(|object| self.is_readable(&kind.kind, object) && is_suspect(object));
+        let settle_seconds = self.settle_seconds;
         let has_settled = move |object: &Value| {
             let created = text(&object["metadata"]["creationTimestamp"]).parse();
-            created.is_ok_and(|created| now.duration_since(created).as_secs().abs() >= SETTLE_SECONDS)
+            created.is_ok_and(|created| now.duration_since(created).as_secs().abs() >= settle_seconds)
         };
         Ok(objects
             .into_iter()

@@ -108,7 +108,7 @@ impl Survey<'_> {
                         subject.kubectl("delete")
                     ),
                 ),
-                _ if self.lifetime(node) < super::SETTLE_SECONDS || ready.is_null() => return,
+                _ if self.lifetime(node) < self.settle_seconds || ready.is_null() => return,
                 _ => subject.critical(
                     "NodeNotReady",
                     format!("is not ready: {}", quote(&ready["message"])),

@@ -2,7 +2,7 @@
 
 use super::containers::{self, RESTART_SECONDS};
 use super::problem::word;
-use super::{Layer, PATIENCE_SECONDS, Problem, SETTLE_SECONDS, Subject, Survey, decoder, quote};
+use super::{Layer, PATIENCE_SECONDS, Problem, Subject, Survey, decoder, quote};
 use crate::Result;
 use crate::view::{self, condition};
 use keelson_kinds::stored::Object;
@@ -127,7 +127,7 @@ impl Survey<'_> {
         if case.object.digest.phase() == "Failed" {
             return Ok(self.failed(case));
         }
-        if self.lifetime(&case.pod) < SETTLE_SECONDS {
+        if self.lifetime(&case.pod) < self.settle_seconds {
             return Ok(None);
         }
         if case.object.digest.phase() == "Pending"

@@ -22,7 +22,7 @@ pub struct ConnectionArgs {
     source: KubeconfigArgs,
 }
 
-#[derive(Args)]
+#[derive(Args, Default)]
 pub struct KubeconfigArgs {
     /// Kubeconfig file of the cluster (default: $KUBECONFIG, or else ~/.kube/config)
     #[arg(long, value_name = "FILE")]
@@ -147,7 +147,7 @@ impl ScopeArgs {
 pub fn failure(resource: &str, error: &Error) -> Failure {
     match error.to_string() {
         text if text.contains("could not find the requested resource") => Failure::new(format!(
-            "this cluster does not serve {resource}.{GROUP}: it is not Keelson, is older, or has it off (`keelson up --disable`)"
+            "this cluster does not serve {resource}.{GROUP}: it is not Keelson, is older, has simulated nodes, or has it off (`keelson up --disable`)"
         )),
         text if error.code() == 401 => Failure::new(format!(
             "{}: the cluster does not accept your credentials. They may have expired, or its CA may have been replaced. \
