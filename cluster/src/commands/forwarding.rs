@@ -2,7 +2,7 @@
 
 use super::{Command, ImagesCommand};
 use crate::host::local_nodes::{LocalCluster, Node};
-use crate::operations::local_cluster::{all_nodes, keelson_command};
+use crate::operations::local_cluster::{keelson_command, running_nodes};
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 
@@ -24,8 +24,8 @@ fn destination(command: &Command) -> Destination {
         Images(args) if matches!(args.command, ImagesCommand::List) => Destination::EveryNode,
         Restart(_) | LogLevel { .. } => Destination::EveryNode,
         Backup(_) | Bundle(_) | Certificate(_) | Config(_) | Crictl(_) | Ctr(_) | Kubeconfig(_) | SecretsEncrypt(_)
-        | Status(_) | Token(_) | Upgrade(_) => Destination::ControlPlaneNode,
-        Convert(_) | Import(_) | Join(_) | Leave(_) | Reconnect(_) | Recover(_) | SystemdUnit(_) => {
+        | Status(_) | Upgrade(_) => Destination::ControlPlaneNode,
+        Convert(_) | Import(_) | Join(_) | Leave(_) | Reconnect(_) | Recover(_) | SystemdUnit(_) | Token(_) => {
             Destination::Nowhere
         }
         Completions { .. }
@@ -72,7 +72,7 @@ fn run_in_control_plane_node(cluster: &LocalCluster) -> Result<()> {
 }
 
 fn run_in_every_node(cluster: &LocalCluster) -> Result<()> {
-    let nodes = all_nodes(cluster)?;
+    let nodes = running_nodes(cluster)?;
     for node in &nodes {
         if nodes.len() > 1 {
             println!("{node}:");

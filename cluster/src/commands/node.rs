@@ -4,7 +4,7 @@ use super::NameArgs;
 use crate::host::local_nodes::helper::Task;
 use crate::host::local_nodes::{LocalCluster, Node};
 use crate::operations::local_cluster::{require_on, require_up, up};
-use keelson_print::println;
+use keelson_print::{eprintln, println};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::ffi::OsString;
 
@@ -39,6 +39,13 @@ enum Command {
 
 pub fn run(args: &NodeArgs) -> Result<()> {
     let name = &args.name.name;
+    let others: Vec<String> = LocalCluster::names()
+        .into_iter()
+        .filter(|other| other != name)
+        .collect();
+    if matches!(args.command, Command::List) && !others.is_empty() {
+        eprintln!("your other local clusters, for --name: {}", others.join(", "));
+    }
     let cluster = &LocalCluster::find(name).ok_or_else(|| {
         Failure::new(format!(
             "this user has no local cluster {name:?}: `keelson up --nodes 3` creates one. For simulated nodes, use `keelson test node`"
@@ -84,11 +91,17 @@ pub fn run(args: &NodeArgs) -> Result<()> {
 }
 
 fn list(cluster: &LocalCluster) {
-    println!("{:<9}{:<7}{:<13}DIRECTORY", "NAME", "POWER", "ADDRESS");
+    println!("{:<9}{:<7}{:<13}DIRECTORY", "NAME", "STATE", "ADDRESS");
     for node in cluster.nodes() {
-        let power = if cluster.is_on(node) { "on" } else { "off" };
+        let state = if cluster.is_cut_off(node) {
+            "cut"
+        } else if cluster.is_on(node) {
+            "on"
+        } else {
+            "off"
+        };
         println!(
-            "{node:<9}{power:<7}{:<13}{}",
+            "{node:<9}{state:<7}{:<13}{}",
             node.address(),
             cluster.path_in(node, "/").display()
         );

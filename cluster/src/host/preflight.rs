@@ -85,10 +85,15 @@ pub fn root() -> Result<()> {
     if is_root() {
         return Ok(());
     }
-    Err(Failure::new(
-        "this command must run as root, because it uses the cluster's files and processes on this machine; run it with sudo, \
-         or give the --name of a local cluster of yours",
-    ))
+    let names = super::local_nodes::LocalCluster::names();
+    let own = if names.is_empty() {
+        "You have no local cluster".to_owned()
+    } else {
+        format!("For a local cluster of yours, give its --name: {}", names.join(", "))
+    };
+    Err(Failure::new(format!(
+        "this command must run as root to act on this machine's own cluster; run it with sudo if you mean that one. {own}"
+    )))
 }
 
 /// Fails unless this process may create containers, and then names what can run instead.

@@ -26,6 +26,7 @@ END
 
 step "pods on three nodes reach each other and the network, and not the machine's loopback"
 as_user_on laptop <<'END'
+umask 077
 keelson up --nodes 3 --publish 8080:80,5353:30053/udp --kubelet-arg max-pods=42 --node-label team=a,tier=b
 image example.test/app:dev
 gzip <image.tar | prints 'imported example.test/app:dev' keelson images import -
@@ -85,10 +86,18 @@ demo=example.test/app:dev pod app-4 '"nodeName": "node-4"'
 for failure in cut off; do
   keelson node $failure node-3
   fails curl -fs -m 2 http://127.0.0.1:8081
-  [ $failure = cut ] || refuses 'node-3 is off' keelson images import image.tar
+  keelson node list | grep "node-3 *$failure"
+  image example.test/other:$failure
+  keelson images import image.tar
   keelson node on node-3
+  prints other:$failure keelson node exec node-3 -- keelson images list
   eventually prints hello curl -fsS -m 2 http://127.0.0.1:8081
 done
+keelson node off node-4
+kubectl delete node node-4
+keelson node on node-4
+kubectl get node node-4
+refuses 'give its --name: keelson' keelson down --name typo
 keelson node exec node-2 -- sh -c 'exit 7' || status=$?
 test "$status" = 7
 END
@@ -116,7 +125,7 @@ eventually prints hello curl -fsS -m 2 http://127.0.0.1:8081
 eventually prints outside kubectl exec app-2 -- busybox wget -qO- web.example.test.
 fails kubectl exec app-2 -- busybox nc -w 2 10.191.1.2 8081 -e ls
 keelson images remove example.test/app:dev
-keelson images list | fails grep example.test
+keelson images list | fails grep example.test/app
 keelson down --purge --now
 fails grep keelson .kube/config
 keelson up --nodes 2 --restore backup.keelson --passphrase-file passphrase

@@ -1,7 +1,7 @@
 //! The processes and files of `up`, `run`, `list` and `down`.
 
 use crate::harness::*;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[tokio::test]
 async fn a_named_cluster_runs_until_down_and_leaves_nothing() {
@@ -32,6 +32,35 @@ async fn a_named_cluster_runs_until_down_and_leaves_nothing() {
         shell.run(1, "chmod 755 keelson-test-*; keelson test up"),
         "only you can enter",
     );
+}
+
+#[tokio::test]
+async fn down_follows_the_current_context_and_up_keeps_out_of_a_test_clusters_file() {
+    let shell = Shell::new();
+    shell.run(
+        0,
+        "keelson test up --merge-kubeconfig; keelson test up --name other --merge-kubeconfig",
+    );
+    assert_has(shell.run(0, "keelson test down"), "cluster other");
+    assert_has(shell.run(0, "grep current-context .kube/config"), "simulated-default");
+    // With this setting, no real cluster starts even if the check is missing.
+    let real_start = "KUBECONFIG=$(echo ~/keelson-test-*/default/kubeconfig) keelson up --nodes 1 --node-name refused";
+    assert_has(shell.run(1, real_start), "unset KUBECONFIG");
+    assert_has(shell.run(0, "keelson test down"), "cluster default");
+}
+
+#[tokio::test]
+async fn a_new_pod_has_its_problem_at_once() {
+    let (_cluster, api) = start("--nodes=1");
+    let mut misplaced = pod("misplaced");
+    misplaced["spec"]["nodeSelector"] = json!({"absent": "label"});
+    api.create(PODS, misplaced).await;
+    api.wait_for(PODS, "misplaced", |pod| {
+        pod["status"]["conditions"][0]["reason"] == "Unschedulable"
+    })
+    .await;
+    let problems = format!("/apis/{}/{}/problems", keelson_insight::GROUP, keelson_insight::VERSION);
+    assert_has(api.get(&problems).await, "misplaced");
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use crate::commands::Output;
 use crate::commands::insight::print;
-use crate::commands::insight::session::object_name;
+use crate::commands::insight::session::{KubeconfigArgs, object_name};
 use crate::host::child;
 use crate::operations::test_cluster::directory::{self, Description};
 use crate::operations::test_cluster::envtest::roles::{self, Role};
@@ -15,6 +15,7 @@ use keelson_process::program::own_binary;
 use keelson_stdx::failure::{Context, Result};
 use serde_json::json;
 use std::ffi::OsString;
+use std::io::IsTerminal;
 use std::path::PathBuf;
 
 const DEFAULT_NAME: &str = "default";
@@ -52,6 +53,9 @@ pub fn up(args: &UpArgs) -> Result<i32> {
     };
     cluster.detach()?;
     announce(&cluster.description);
+    if matches!(args.output, Output::Text) && !std::io::stdout().is_terminal() {
+        eprintln!("keelson: the test cluster {name} is {}", summary(&cluster.description));
+    }
     Ok(0)
 }
 
@@ -157,7 +161,7 @@ pub fn list(args: &ListArgs) -> Result<()> {
 
 #[derive(Args)]
 pub struct DownArgs {
-    /// Name of the cluster (default: the test cluster of KUBECONFIG, or else `default`)
+    /// Name of the cluster (default: the test cluster of the current context, or else `default`)
     #[arg(long, value_parser = object_name)]
     name: Option<String>,
     /// Stop all your test clusters
@@ -170,12 +174,19 @@ pub fn down(args: &DownArgs) -> Result<()> {
     let names = if args.all {
         clusters.into_iter().map(|cluster| cluster.name).collect()
     } else {
-        vec![
-            args.name
-                .clone()
-                .or_else(directory::name_in_environment)
-                .unwrap_or_else(|| DEFAULT_NAME.into()),
-        ]
+        let current_server = KubeconfigArgs::default()
+            .read()
+            .ok()
+            .map(|(_, connection)| connection.config.server);
+        let current = clusters
+            .into_iter()
+            .find(|cluster| Some(&cluster.server) == current_server.as_ref());
+        let name = args
+            .name
+            .clone()
+            .or_else(directory::name_in_environment)
+            .or(current.map(|cluster| cluster.name));
+        vec![name.unwrap_or_else(|| DEFAULT_NAME.into())]
     };
     for name in names {
         if directory::stop(&name)? {

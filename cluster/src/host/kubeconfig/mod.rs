@@ -154,6 +154,21 @@ pub fn document(e: &Entry<'_>) -> Value {
 
 /// Takes the entry out again; the current context is cleared when it was this one.
 pub fn remove(path: &Path, name: &str) -> Result<()> {
+    remove_and_return_to(path, name, "")
+}
+
+/// Returns the name of the current context, which may be empty.
+pub fn current_context(path: &Path) -> String {
+    keelson_machinery::tree::text(&parse(path).unwrap_or_default()["current-context"]).to_owned()
+}
+
+/// Like [`remove`], but the `earlier` context takes the place of the current one, if it still exists.
+pub fn remove_and_return_to(path: &Path, name: &str, earlier: &str) -> Result<()> {
+    let next = if earlier != name && has_context(path, earlier) {
+        earlier
+    } else {
+        ""
+    };
     edit(path, |config| {
         for list in ["clusters", "users", "contexts"] {
             if let Some(items) = config.get_mut(list).and_then(Value::as_array_mut) {
@@ -161,7 +176,7 @@ pub fn remove(path: &Path, name: &str) -> Result<()> {
             }
         }
         if config["current-context"] == name {
-            config["current-context"] = "".into();
+            config["current-context"] = next.into();
         }
     })
 }

@@ -64,7 +64,10 @@ fn delegated_cgroup(hierarchy: &Hierarchy) -> Option<PathBuf> {
 fn in_every_hierarchy(find: fn(&Hierarchy) -> Option<PathBuf>) -> Result<Vec<PathBuf>> {
     let found: Option<Vec<PathBuf>> = cgroups::mounted().iter().map(find).collect();
     found.filter(|found| !found.is_empty()).ok_or_else(|| {
-        Failure::new("no cgroup is delegated to this user: that takes systemd, and cgroup v2 (systemd.unified_cgroup_hierarchy=1)")
+        Failure::new(
+            "no cgroup is delegated to this user: boot with systemd and systemd.unified_cgroup_hierarchy=1, or move \
+             the shell into a cgroup that the user owns, in each hierarchy of /sys/fs/cgroup",
+        )
     })
 }
 

@@ -49,24 +49,29 @@ pub struct LocalCluster {
     pub is_rootless: bool,
 }
 
+/// Returns the directory of all local clusters of this user.
+fn parent_directory() -> Result<PathBuf> {
+    let variable = |name| {
+        std::env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
+    let parent = if is_root() {
+        PathBuf::from(DIRECTORY_OF_ROOT)
+    } else {
+        variable("XDG_DATA_HOME")
+            .or_else(|| Some(variable("HOME")?.join(".local/share")))
+            .ok_or_else(|| Failure::new("set HOME or XDG_DATA_HOME to a directory for the cluster's data"))?
+            .join("keelson")
+    };
+    Ok(parent)
+}
+
 impl LocalCluster {
     pub fn new(name: &str) -> Result<LocalCluster> {
         let name = Layout::new(name)?.name;
-        let variable = |name| {
-            std::env::var_os(name)
-                .map(PathBuf::from)
-                .filter(|path| path.is_absolute())
-        };
-        let parent = if is_root() {
-            PathBuf::from(DIRECTORY_OF_ROOT)
-        } else {
-            variable("XDG_DATA_HOME")
-                .or_else(|| Some(variable("HOME")?.join(".local/share")))
-                .ok_or_else(|| Failure::new("set HOME or XDG_DATA_HOME to a directory for the cluster's data"))?
-                .join("keelson")
-        };
         Ok(LocalCluster {
-            directory: parent.join(&name),
+            directory: parent_directory()?.join(&name),
             name,
             is_rootless: !is_root(),
         })
@@ -76,6 +81,17 @@ impl LocalCluster {
     pub fn find(name: &str) -> Option<LocalCluster> {
         let cluster = LocalCluster::new(name).ok()?;
         (cluster.exists() && !super::is_inside_node()).then_some(cluster)
+    }
+
+    /// Returns the names of this user's local clusters.
+    pub fn names() -> Vec<String> {
+        let entries = parent_directory()
+            .map(|parent| data::entries(&parent))
+            .unwrap_or_default();
+        entries
+            .iter()
+            .filter_map(|path| Some(LocalCluster::find(data::name(path))?.name))
+            .collect()
     }
 
     pub fn exists(&self) -> bool {
@@ -133,6 +149,14 @@ impl LocalCluster {
 
     pub fn is_on(&self, node: Node) -> bool {
         self.first_process(node).find().is_some()
+    }
+
+    pub fn is_cut_off(&self, node: Node) -> bool {
+        self.is_on(node) && self.cut_marker(node).exists()
+    }
+
+    pub(super) fn cut_marker(&self, node: Node) -> PathBuf {
+        self.run_directory().join(format!("{node}.cut"))
     }
 
     /// Returns whether the published ports are served.

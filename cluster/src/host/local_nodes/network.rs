@@ -2,6 +2,7 @@
 
 use super::process::ProcessRecord;
 use super::{LocalCluster, Node, uplink};
+use crate::state::data::delete;
 use keelson_pod_network::links;
 use keelson_process::tool;
 use keelson_stdx::failure::{Failure, Result};
@@ -47,6 +48,7 @@ pub fn create_router(cluster: &LocalCluster) -> Result<()> {
 
 /// Connects a node that has just started.
 pub fn add_node(cluster: &LocalCluster, node: Node) -> Result<()> {
+    delete::scratch(&cluster.cut_marker(node))?;
     let process = cluster.first_process(node);
     let namespace = process.namespace("net")?;
     in_network_of(&cluster.router(), || {
@@ -79,5 +81,11 @@ pub fn set_connected(cluster: &LocalCluster, node: Node, is_connected: bool) -> 
         // Off the bridge, the router itself would receive what the node sends.
         let arp = if is_connected { "on" } else { "off" };
         ip(&format!("link set {node} arp {arp} {change}"))
-    })
+    })?;
+    let marker = cluster.cut_marker(node);
+    if is_connected {
+        delete::scratch(&marker)
+    } else {
+        keelson_stdx::atomic::write_private(&marker, b"")
+    }
 }

@@ -57,6 +57,8 @@ pub fn enter(cluster: &LocalCluster, node: Node, shared: &[PathBuf]) -> Result<(
     rustix::process::pivot_root(&root, cluster.path_in(node, OLD_ROOT)).context(step)?;
     std::env::set_current_dir("/").context(step)?;
 
+    // The directory may have been created under a strict umask.
+    rustix::fs::chmod("/", rustix::fs::Mode::from_raw_mode(0o755)).context(step)?;
     for (path, file_system, options) in NEW_FILE_SYSTEMS {
         mount_new(path.as_ref(), file_system, options)?;
     }

@@ -1,7 +1,7 @@
 //! Keeps the imported images on all nodes of a local cluster.
 
 use super::record::Record;
-use super::{all_nodes, in_parallel, run, subcommand};
+use super::{in_parallel, run, running_nodes, subcommand};
 use crate::host::local_nodes::{LocalCluster, Node, helper};
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Result};
@@ -9,13 +9,16 @@ use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+/// A file of a node that has missed an import.
+const OUTDATED_MARKER: &str = "/.images-are-outdated";
+
 /// Imports an archive on every node, and returns the names of its images.
 pub fn import(cluster: &LocalCluster, path: &Path) -> Result<Vec<String>> {
-    all_nodes(cluster)?;
+    super::require_up(cluster)?;
     let archive = open_rereadable(cluster, path).context(|| format!("read {}", path.display()))?;
     let _lock = cluster.lock()?;
     let mut record = Record::load(cluster)?;
-    let outputs = in_parallel(&all_nodes(cluster)?, |node| import_on(cluster, node, &archive))?;
+    let outputs = in_parallel(&running_nodes(cluster)?, |node| import_on(cluster, node, &archive))?;
     let lines = outputs.iter().take(1).flat_map(|output| output.lines());
     let names: Vec<String> = lines
         .filter_map(|line| line.split(' ').next_back())
@@ -23,6 +26,9 @@ pub fn import(cluster: &LocalCluster, path: &Path) -> Result<Vec<String>> {
         .collect();
     record.images.extend(names.clone());
     record.save(cluster)?;
+    for node in cluster.nodes().into_iter().filter(|node| !cluster.is_on(*node)) {
+        mark_outdated(cluster, node)?;
+    }
     Ok(names)
 }
 
@@ -49,7 +55,7 @@ pub fn remove(cluster: &LocalCluster, image: &str) -> Result<()> {
     let _lock = cluster.lock()?;
     let mut record = Record::load(cluster)?;
     let mut holders = Vec::new();
-    for node in all_nodes(cluster)? {
+    for node in running_nodes(cluster)? {
         if run(cluster, node, "ctr", &["images", "list", "--quiet"])?
             .lines()
             .any(|name| name == image)
@@ -66,8 +72,17 @@ pub fn remove(cluster: &LocalCluster, image: &str) -> Result<()> {
     in_parallel(&holders, |node| run(cluster, node, "images", &["remove", "--", image])).map(drop)
 }
 
-/// Copies the imported images from the control-plane node to a new one. An image that is gone there is only reported.
-pub fn copy_to(cluster: &LocalCluster, node: Node) -> Result<()> {
+/// Notes that a node lacks some imported images, until [`catch_up`].
+pub fn mark_outdated(cluster: &LocalCluster, node: Node) -> Result<()> {
+    keelson_stdx::atomic::write_private(&cluster.path_in(node, OUTDATED_MARKER), b"")
+}
+
+/// Copies the imported images from the control-plane node to an outdated one. An image that is gone is only reported.
+pub fn catch_up(cluster: &LocalCluster, node: Node) -> Result<()> {
+    let marker = cluster.path_in(node, OUTDATED_MARKER);
+    if !marker.exists() {
+        return Ok(());
+    }
     for image in Record::load(cluster)?.images {
         let archive = tempfile::tempfile_in(&cluster.directory).context(|| "create a file for an image")?;
         let mut export = subcommand(cluster, Node::CONTROL_PLANE, "ctr", &["images", "export", "-", &image])?;
@@ -76,5 +91,5 @@ pub fn copy_to(cluster: &LocalCluster, node: Node) -> Result<()> {
             println!("  warning: {node} lacks {image}, so import it again: {error}");
         }
     }
-    Ok(())
+    crate::state::data::delete::scratch(&marker)
 }

@@ -42,14 +42,13 @@ pub fn require_on(cluster: &LocalCluster, node: Node) -> Result<()> {
     )))
 }
 
-/// Returns all nodes, or fails if one is off and would miss a change.
-pub fn all_nodes(cluster: &LocalCluster) -> Result<Vec<Node>> {
-    require_up(cluster)?;
-    cluster
-        .nodes()
-        .into_iter()
-        .map(|node| require_on(cluster, node).map(|()| node))
-        .collect()
+/// Returns the nodes that are on, and prints the others.
+pub fn running_nodes(cluster: &LocalCluster) -> Result<Vec<Node>> {
+    require_on(cluster, Node::CONTROL_PLANE)?;
+    let (running, off): (Vec<_>, Vec<_>) = cluster.nodes().into_iter().partition(|node| cluster.is_on(*node));
+    off.iter()
+        .for_each(|node| eprintln!("leaving out {node} while it is off"));
+    Ok(running)
 }
 
 /// Returns the command that runs this binary in a node.

@@ -121,7 +121,12 @@ fn start(cluster: &LocalCluster, request: &Request, settings: &Settings) -> Resu
     let known_port = state_of(cluster, Node::CONTROL_PLANE).map(|state| state.api_port);
     let api_port = choose_api_port(settings, known_port, present > 1)?;
     let mut record = Record::load(cluster)?;
-    crate::state::layout::private_dir(&cluster.directory.join("nodes"))?;
+    // With these directories, the next command completes a first start that was interrupted.
+    if !cluster.exists() {
+        for root in (1..=count).map(|number| cluster.path_in(Node(number), "/")) {
+            std::fs::create_dir_all(&root).context(|| format!("create {}", root.display()))?;
+        }
+    }
 
     Task::StartNetwork.run(cluster)?;
     let ports = request.ports.clone().unwrap_or_else(|| record.ports.clone());
@@ -132,6 +137,9 @@ fn start(cluster: &LocalCluster, request: &Request, settings: &Settings) -> Resu
                 publish(cluster, known_port.unwrap_or(api_port), &record.ports)?;
             }
             return Err(failure);
+        }
+        for port in record.ports.iter().filter(|port| !ports.contains(port)) {
+            println!("  no longer published: {port}");
         }
         record.ports = ports;
         record.save(cluster)?;
@@ -159,7 +167,7 @@ fn start(cluster: &LocalCluster, request: &Request, settings: &Settings) -> Resu
 fn choose_api_port(settings: &Settings, known: Option<u16>, has_workers: bool) -> Result<u16> {
     match (settings.api_port.filter(|port| *port != 0), known) {
         (Some(wanted), Some(known)) if wanted != known && has_workers => Err(Failure::new(format!(
-            "--api-port: the workers use port {known}. `--publish {wanted}:{known}` opens a second one"
+            "--api-port: the workers use port {known}. For a second one, add {wanted}:{known} to your ports of --publish"
         ))),
         (Some(port), _) | (None, Some(port)) => Ok(port),
         (None, None) => API_PORTS
@@ -204,9 +212,24 @@ pub fn turn_on(cluster: &LocalCluster, node: Node, flags: &[String]) -> Result<(
     }
     let control_plane = control_plane_state(cluster)?;
     boot(cluster, node, control_plane.kubeconfig.as_deref())?;
-    if state_of(cluster, node).is_some() && !cluster.layout(node)?.removed_marker().exists() {
-        return run(cluster, node, "up", flags).map(drop);
+    let removed_marker = cluster.layout(node)?.removed_marker();
+    let needs_join = || node != Node::CONTROL_PLANE && (state_of(cluster, node).is_none() || removed_marker.exists());
+    let started = if needs_join() {
+        Ok(())
+    } else {
+        run(cluster, node, "up", flags).map(drop)
+    };
+    // A worker learns only at its start that its Node was deleted while it was off.
+    if needs_join() {
+        join(cluster, node, &control_plane)?;
+    } else {
+        started?;
     }
+    images::catch_up(cluster, node)
+}
+
+fn join(cluster: &LocalCluster, node: Node, control_plane: &State) -> Result<()> {
+    images::mark_outdated(cluster, node)?;
     println!("  joining {node}");
     // A restored backup or an interrupted join may have left a Node, whose name could not be taken.
     api::block_on(async {
@@ -226,10 +249,9 @@ pub fn turn_on(cluster: &LocalCluster, node: Node, flags: &[String]) -> Result<(
         control_plane.public_address().to_string(),
         format!("--token-file={TOKEN_FILE}"),
     ];
-    arguments.extend(settings::flags_for_new_worker(&control_plane));
+    arguments.extend(settings::flags_for_new_worker(control_plane));
     let joined = run(cluster, node, "join", &arguments);
-    delete::scratch(&token_file).and(joined)?;
-    images::copy_to(cluster, node)
+    delete::scratch(&token_file).and(joined).map(drop)
 }
 
 /// Adds a worker to a running cluster. The caller holds the cluster's lock.

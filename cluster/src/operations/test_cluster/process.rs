@@ -106,6 +106,10 @@ pub fn serve(
     keelson_process::logs::use_file(&directory.path.join("log"));
     let stop = watch_for_stop(&directory)?;
     let user_kubeconfig = merges_kubeconfig.then(kubeconfig::default_path);
+    let earlier_context = user_kubeconfig
+        .as_deref()
+        .map(kubeconfig::current_context)
+        .unwrap_or_default();
     let running = async {
         let mut warnings = Vec::new();
         let started = start(
@@ -143,7 +147,9 @@ pub fn serve(
             outcome = running => outcome,
         }
     });
-    outcome.and(user_kubeconfig.map_or(Ok(()), |path| kubeconfig::remove(&path, &context_name(name))))
+    outcome.and(user_kubeconfig.map_or(Ok(()), |path| {
+        kubeconfig::remove_and_return_to(&path, &context_name(name), &earlier_context)
+    }))
 }
 
 /// Returns a token that `keelson test down` cancels, and so does the end of the standard input.

@@ -75,6 +75,9 @@ pub fn from_files(file: &Path, is_named: bool) -> Result<Layer> {
 fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(), String> {
     let name = written.trim_end_matches('+');
     let setting = setting::find(name);
+    if ["nodes", "publish"].contains(&name) {
+        return Err(format!("this is only a flag: use `keelson up --{name}`"));
+    }
     if setting.is_none() && k3s::all().all(|(known, _)| known != name) {
         return Err(format!(
             "there is no such key{}; `keelson up --help` lists them",

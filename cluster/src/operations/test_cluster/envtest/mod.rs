@@ -11,7 +11,7 @@ use super::shell_word;
 use crate::host::child;
 use keelson_print::eprintln;
 use keelson_process::program::own_binary;
-use keelson_stdx::failure::{Context, Result};
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::collections::HashSet;
 use std::ffi::OsString;
 use std::path::Path;
@@ -25,7 +25,7 @@ pub fn write_assets(directory: &Path, settings: &Settings, has_owner: bool) -> R
     if settings.plan()?.simulates_nodes() {
         eprintln!("keelson: the nodes are simulated, and their pods run no process");
     }
-    std::fs::create_dir_all(directory).context(step)?;
+    std::fs::create_dir_all(directory).map_err(|error| Failure::of_file(step(), &error))?;
     let binary = own_binary()?;
     // A directory that holds the binary can be moved, as a release's archive is.
     let binary = match binary.strip_prefix(directory.canonicalize().context(step)?) {
