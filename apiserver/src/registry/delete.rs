@@ -103,8 +103,10 @@ impl Registry {
         let held = !finalizers.is_empty() || strategy.holds(&new);
         if !held && grace == 0 {
             if of_kind.is_some() {
-                // The answer shows the deletion, though no mark is stored.
                 mark(&mut new, 0, already, old_grace);
+                if !already && !ask.dry_run {
+                    return Box::pin(self.mark_and_remove(ask, &current, &new)).await;
+                }
             }
             return Ok(self.remove(ask, &current).await?.map(|()| Deleted::Gone(new)));
         }
@@ -119,6 +121,32 @@ impl Registry {
             return Ok(Some(Deleted::Marked(new)));
         }
         Ok(put(self, ask, &new, current.base()).await?.map(Deleted::Marked))
+    }
+
+    /// Stores the mark on a pod that needs no grace period, and then removes the pod. Controllers rely on seeing every
+    /// pod with a `deletionTimestamp` before it goes. Returns `None` when the race for the mark was lost.
+    async fn mark_and_remove(
+        &self,
+        request: &WriteRequest,
+        current: &Current,
+        marked: &Value,
+    ) -> Result<Option<Deleted>, ApiError> {
+        let Some(marked) = put(self, request, marked, current.base()).await? else {
+            return Ok(None);
+        };
+        for _ in 0..RACE_RETRIES_MAX {
+            // Whoever sees the mark may remove the pod first, and create another of its name.
+            let stored = self.current(request).await?;
+            let Some(stored) = stored.filter(|stored| meta::uid(&stored.value) == meta::uid(&marked)) else {
+                return Ok(Some(Deleted::Gone(marked)));
+            };
+            match self.remove(request, &stored).await {
+                Ok(Some(())) => return Ok(Some(Deleted::Gone(marked))),
+                Err(error) if error.reason != "NotFound" => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(Some(Deleted::Marked(marked)))
     }
 
     /// Takes the key away; `None` when the race was lost.

@@ -150,3 +150,16 @@ async fn a_namespace_that_is_deleted_at_once_leaves_nothing() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_pod_without_a_node_is_marked_before_it_is_removed() {
+    let (_cluster, api) = start("--nodes=0 --controllers=none");
+    api.create(PODS, pod("pending")).await;
+    let mut watch = api.watch(PODS).await;
+    api.delete(PODS, "pending").await;
+    for expected in ["MODIFIED", "DELETED"] {
+        let event = watch.next().await;
+        assert_eq!(event["type"], expected);
+        assert!(event["object"]["metadata"]["deletionTimestamp"].is_string(), "{event}");
+    }
+}
