@@ -154,6 +154,11 @@ pub fn init(is_detached: bool) {
     subscriber(filter("info"), || ToSink).init();
 }
 
+/// Stops writing to the file of [`use_file`], which the next line would otherwise create again with its directory.
+pub fn close_file() {
+    SINK.lock().file = None;
+}
+
 /// From now on the log goes to this file too.
 pub fn use_file(path: &Path) {
     SINK.lock().file = Some(LogFile::new(path.to_owned(), LOG_BYTES_MAX, Rotation::KeepOne));

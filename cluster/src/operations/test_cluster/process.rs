@@ -147,6 +147,7 @@ pub fn serve(
             outcome = running => outcome,
         }
     });
+    keelson_process::logs::close_file();
     outcome.and(user_kubeconfig.map_or(Ok(()), |path| {
         kubeconfig::remove_and_return_to(&path, &context_name(name), &earlier_context)
     }))
