@@ -4,6 +4,8 @@
 //! nobody asked for a while: a kind that nobody uses costs nothing. Lists copy the map (one pointer) and
 //! filter outside of any lock; pages of one list read the same copy. Consistent reads ask the store for its
 //! revision and wait until the cache has seen it.
+pub(crate) use options::revision as parse_revision;
+
 use keelson_kinds::stored::keys;
 use keelson_kinds::{Kind, conversion};
 use keelson_machinery::labels::{FieldSelector, Selector};

@@ -16,7 +16,7 @@ pub(super) enum Read {
 }
 
 /// A resourceVersion parameter; `None` when it is not set.
-pub(super) fn revision(text: &str) -> Result<Option<Revision>, ApiError> {
+pub(crate) fn revision(text: &str) -> Result<Option<Revision>, ApiError> {
     if text.is_empty() {
         return Ok(None);
     }

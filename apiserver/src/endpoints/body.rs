@@ -146,7 +146,17 @@ pub fn decode_custom(
     };
     check_type_meta(&value).map_err(|why| unrecognized(expected.2, bytes, &why))?;
     let text = |k: &str| value.get(k).and_then(Value::as_str).unwrap_or("");
-    check_kind(text("apiVersion"), text("kind"), expected)?;
+    // Nothing is taken from the path here. Validation refuses a wrong kind.
+    let (group, version, kind) = expected;
+    if text("kind").is_empty() {
+        return Err(unrecognized(kind, bytes, "Object 'Kind' is missing"));
+    }
+    if text("apiVersion").split_once('/') != Some((group, version)) {
+        return Err(ApiError::bad_request(format!(
+            "the API version in the data ({}) does not match the expected API version ({group}/{version})",
+            text("apiVersion")
+        )));
+    }
     check(value, Fields::Custom(custom), duplicates, validation).map_err(|why| refused(expected, &why))
 }
 

@@ -14,7 +14,7 @@ use keelson_kinds::Kind;
 use keelson_kinds::stored::Object;
 use keelson_machinery::codec::{self, ListMeta};
 use keelson_machinery::labels::{FieldSelector, Selector};
-use keelson_machinery::status::ApiError;
+use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::work;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -75,6 +75,15 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<ListOptions, ApiError> {
             .map_err(|e| ApiError::bad_request(format!("invalid limit {text:?}: {e}")))?
             .max(0) as u64,
     };
+    crate::cacher::parse_revision(info.query.text("resourceVersion"))?;
+    let timeout = info.query.text("timeoutSeconds");
+    if !timeout.is_empty() && timeout.parse::<i64>().is_err() {
+        return Err(ApiError::bad_request(format!("invalid timeoutSeconds {timeout:?}")));
+    }
+    if info.query.get("sendInitialEvents").is_some() {
+        let error = FieldError::forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list");
+        return Err(ApiError::invalid("meta.k8s.io", "ListOptions", "", &[error]));
+    }
     Ok(ListOptions {
         namespace: info.namespace.clone(),
         labels,

@@ -138,6 +138,9 @@ impl Call<'_> {
             "get" | "list" if self.resource.is("", "componentstatuses") => {
                 component_status::respond(self.api, &self.resource, self.info, self.wanted).await
             }
+            "get" if self.info.query.flag("export") => Err(ApiError::bad_request(
+                "the parameter export was removed from Kubernetes",
+            )),
             "get" => {
                 let ask = WriteRequest {
                     subresource: self.read_subresource(),
@@ -146,6 +149,7 @@ impl Call<'_> {
                 // A read is linearizable in any case; a version that is still to come is waited for, within a bound.
                 let version = self.info.query.text("resourceVersion");
                 if !matches!(version, "" | "0") && self.resource.is_stored() {
+                    crate::cacher::parse_revision(version).map_err(|error| ApiError::new(500, "", error.message))?;
                     let cacher = self.api.registry.cacher(&self.resource)?;
                     cacher.get(&ask.namespace, &ask.name, version).await?;
                 }
@@ -446,6 +450,11 @@ impl Call<'_> {
                 g.parse()
                     .map_err(|_| ApiError::bad_request(format!("invalid gracePeriodSeconds {g:?}")))?,
             );
+        }
+        // For a collection, the parameter resourceVersion selects the list.
+        if body.is_empty() && self.info.verb == "delete" {
+            o.uid = q.get("uid").map(str::to_owned);
+            o.resource_version = q.get("resourceVersion").map(str::to_owned);
         }
         if let Some(p) = q.get("propagationPolicy") {
             o.propagation = Some(p.to_owned());

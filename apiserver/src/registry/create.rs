@@ -125,7 +125,7 @@ impl Registry {
         self.admit(ask, Operation::Create, &object, None).await?;
         // Only now: upstream's store refuses it, so whatever else is wrong is told first.
         let sent_version = meta::resource_version(&object).to_owned();
-        if !ask.dry_run && !matches!(sent_version.as_str(), "" | "0") {
+        if !ask.dry_run && matches!(super::update::required_revision(&object), Ok(Some(_))) {
             return Err(ApiError::new(
                 500,
                 "",

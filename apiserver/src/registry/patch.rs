@@ -1,7 +1,7 @@
 //! PATCH: the object is read, changed and written under its guard; a lost race starts over.
 
 use super::create::check_namespace;
-use super::update::{Updated, check_name};
+use super::update::{Updated, check_name, check_uid, check_unconditional, required_revision};
 use super::{Current, MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, Written, managed_fields, size};
 use bytes::Bytes;
 use keelson_kinds::unstructured;
@@ -79,6 +79,26 @@ impl Patch {
         ApiError::invalid("", "", "", &[FieldError::invalid("patch", &shown.into(), why)])
     }
 
+    /// Runs `check`, which drops the nulls that a custom kind's schema forbids. An apply keeps them, so that validation
+    /// refuses them as upstream's does.
+    fn check_outcome(
+        &self,
+        request: &WriteRequest,
+        outcome: &mut Value,
+        check: &impl Fn(&mut Value) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let keeps_nulls = self.is_apply()
+            && request.resource.custom().is_some()
+            && request.subresource != "scale"
+            && has_null(&self.tree);
+        let unchecked = keeps_nulls.then(|| outcome.clone());
+        check(outcome)?;
+        if let Some(unchecked) = unchecked {
+            restore_nulls(&unchecked, outcome);
+        }
+        Ok(())
+    }
+
     fn is_apply(&self) -> bool {
         matches!(self.kind, PatchType::Apply { .. })
     }
@@ -145,20 +165,33 @@ impl Registry {
         let before = scale.as_ref().unwrap_or(&current.value);
         let mut after = patch.on(ask, before).await?;
         size::check(&after, Some(before)).await?;
-        if let Err(why) = check(&mut after) {
+        if let Err(why) =
+            check_type(ask, before, &after, patch.kind).and_then(|()| patch.check_outcome(ask, &mut after, check))
+        {
             return Err(patch.unfit_outcome(ask, before, &why).await);
         }
-        let (had, has) = (meta::resource_version(before), meta::resource_version(&after));
-        let guarded = !has.is_empty() && has != had;
-        if guarded {
-            return Err(ask.conflict(MODIFIED));
+        if after["apiVersion"].is_null() && patch.kind != PatchType::Strategic {
+            let reason = "the patch removes the object's apiVersion";
+            match ask.resource.custom() {
+                None => return Err(ApiError::bad_request(reason)),
+                Some(_) if !is_scale => return Err(ApiError::internal(reason)),
+                Some(_) => {}
+            }
         }
         check_name(ask, &after)?;
         check_namespace(ask, &mut after)?;
+        match required_revision(&after)? {
+            Some(revision) if revision != current.revision => return Err(ask.conflict(MODIFIED)),
+            None if !is_scale => check_unconditional(ask)?,
+            _ => {}
+        }
         if !is_scale {
             return self.write(ask, current, after, patch.is_apply()).await;
         }
-        // The UID is no precondition of a patch, and nothing reads it from a Scale.
+        if ask.resource.custom().is_none() {
+            check_uid(ask, &after, meta::uid(before))?;
+        }
+        // Nothing reads the UID from the Scale of a custom object.
         meta::set(&mut after, "uid", meta::uid(before));
         match self.update_scale(ask, &after, patch.is_apply()).await {
             Err(e) if e.reason == "Conflict" => Ok(None),
@@ -182,14 +215,69 @@ impl Registry {
         self.authorize_create(ask).await?;
         let force = matches!(patch.kind, PatchType::Apply { force: true });
         let mut object = managed_fields::apply(ask, None, &patch.tree, force).await?;
-        check(&mut object).map_err(ApiError::bad_request)?;
-        if meta::name(&object).is_empty() {
-            meta::set(&mut object, "name", ask.name.as_str());
-        }
+        patch
+            .check_outcome(ask, &mut object, check)
+            .map_err(ApiError::bad_request)?;
+        required_revision(&object)?;
         check_name(ask, &object)?;
         meta::unset(&mut object, "resourceVersion");
         let object = self.create_owned(ask, object, true).await?;
         Ok(Updated { object, created: true })
+    }
+}
+
+/// Fails if a JSON patch or a merge patch has changed what kind of object it is.
+fn check_type(request: &WriteRequest, before: &Value, after: &Value, patch_type: PatchType) -> Result<(), String> {
+    let is_changed = |field| {
+        after[field]
+            .as_str()
+            .is_some_and(|text| !text.is_empty() && before[field] != text)
+    };
+    // The validation of a custom object reports a changed type itself.
+    if strategic_type(request).is_err() {
+        return if after["kind"].is_null() {
+            Err("Object 'Kind' is missing".into())
+        } else {
+            Ok(())
+        };
+    }
+    if matches!(patch_type, PatchType::Json | PatchType::Merge) && (is_changed("kind") || is_changed("apiVersion")) {
+        return Err(format!(
+            "no kind {} is registered for version {}",
+            after["kind"], after["apiVersion"]
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether a value has a null outside any `metadata`.
+fn has_null(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.iter().any(|(name, field)| name != "metadata" && has_null(field)),
+        Value::Array(items) => items.iter().any(has_null),
+        other => other.is_null(),
+    }
+}
+
+/// Puts the null fields of `original` back into its pruned form, outside any `metadata`.
+fn restore_nulls(original: &Value, pruned: &mut Value) {
+    match (original, pruned) {
+        (Value::Object(original), Value::Object(pruned)) => {
+            for (name, field) in original.iter().filter(|(name, _)| *name != "metadata") {
+                if let Some(kept) = pruned.get_mut(name) {
+                    restore_nulls(field, kept);
+                } else if field.is_null() {
+                    pruned.insert(name.clone(), Value::Null);
+                }
+            }
+        }
+        (Value::Array(original), Value::Array(pruned)) => {
+            original
+                .iter()
+                .zip(pruned)
+                .for_each(|(item, kept)| restore_nulls(item, kept));
+        }
+        _ => {}
     }
 }
 

@@ -90,7 +90,10 @@ impl Registry {
 
     /// `owned`: the Scale says already who owns its fields.
     pub(super) async fn update_scale(&self, ask: &WriteRequest, scale: &Value, owned: bool) -> Result<Value, ApiError> {
-        let wanted = meta::resource_version(scale);
+        let wanted = super::update::required_revision(scale)?;
+        if meta::resource_version(scale) == "0" {
+            super::update::check_unconditional(ask)?;
+        }
         // Admission sees the Scale, not the workload.
         let main = WriteRequest {
             subresource: String::new(),
@@ -113,7 +116,7 @@ impl Registry {
                 let e = FieldError::invalid("spec.replicas", &replicas.into(), "must be greater than or equal to 0");
                 return Err(ApiError::invalid("autoscaling", "Scale", &ask.name, &[e]));
             }
-            if !wanted.is_empty() && wanted != current.revision.to_string() {
+            if wanted.is_some_and(|revision| revision != current.revision) {
                 return Err(ask.conflict(MODIFIED));
             }
             let mut new = current.value.clone();

@@ -8,6 +8,7 @@ use keelson_kinds::Kind;
 use keelson_kinds::stored::{self, keys};
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_storage::Revision;
 use serde_json::Value;
 
 /// What an update came to.
@@ -21,6 +22,7 @@ impl Registry {
     /// Replaces an object, or one of its subresources.
     pub async fn update(&self, ask: &WriteRequest, mut object: Value) -> Result<Updated, ApiError> {
         check_name(ask, &object)?;
+        check_namespace(ask, &mut object)?;
         if ask.subresource == "scale" {
             let scale = self.update_scale(ask, &object, false).await?;
             return Ok(Updated {
@@ -36,6 +38,7 @@ impl Registry {
             let Some(current) = self.current_or(ask, cached.take()).await? else {
                 if strategy.allow_create_on_update() && ask.subresource.is_empty() {
                     check_uid(ask, &object, "")?;
+                    required_revision(&object)?;
                     meta::unset(&mut object, "resourceVersion");
                     self.authorize_create(ask).await?;
                     let object = self.create(ask, object).await?;
@@ -44,21 +47,14 @@ impl Registry {
                 return Err(ask.not_found());
             };
             // A conditional update has one try, and nobody needs the object after it.
-            let mut new = match is_conditional {
+            let new = match is_conditional {
                 true => std::mem::take(&mut object),
                 false => object.clone(),
             };
-            check_namespace(ask, &mut new)?;
             check_uid(ask, &new, meta::uid(&current.value))?;
             if !is_conditional {
-                if !strategy.allow_unconditional_update() {
-                    let e =
-                        FieldError::invalid("metadata.resourceVersion", &0.into(), "must be specified for an update");
-                    // Here upstream's error names the resource, not the kind.
-                    let r = &ask.resource;
-                    return Err(ApiError::invalid(&r.group, &r.plural, &ask.name, &[e]));
-                }
-            } else if wanted != current.revision.to_string() && !seeded!(ResourceVersionIgnored) {
+                check_unconditional(ask)?;
+            } else if required_revision(&new)? != Some(current.revision) && !seeded!(ResourceVersionIgnored) {
                 return Err(ask.conflict(MODIFIED));
             }
             let outcome = self.write(ask, &current, new, false).await;
@@ -145,6 +141,32 @@ impl Registry {
         }
         put_bytes(self, ask, bytes, current.base(), reservation).await
     }
+}
+
+/// Returns the revision that the object must still have in the store, if its resourceVersion names one.
+pub(super) fn required_revision(object: &Value) -> Result<Option<Revision>, ApiError> {
+    match meta::resource_version(object) {
+        "" | "0" => Ok(None),
+        text => match text.parse::<u64>() {
+            Ok(number) => Ok(Some(number.try_into().unwrap_or(Revision::MAX))),
+            Err(_) => Err(ApiError::new(
+                500,
+                "",
+                format!("strconv.ParseUint: parsing {text:?}: invalid syntax"),
+            )),
+        },
+    }
+}
+
+/// Fails if the kind cannot be updated without a resourceVersion.
+pub(super) fn check_unconditional(request: &WriteRequest) -> Result<(), ApiError> {
+    let kind = &request.resource;
+    if kind.strategy().allow_unconditional_update() {
+        return Ok(());
+    }
+    let error = FieldError::invalid("metadata.resourceVersion", &0.into(), "must be specified for an update");
+    // Here upstream's error names the resource, not the kind.
+    Err(ApiError::invalid(&kind.group, &kind.plural, &request.name, &[error]))
 }
 
 /// The request was authorized for the name in its URL: the body may have no other.

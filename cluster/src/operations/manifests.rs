@@ -60,17 +60,40 @@ pub async fn apply(admin: &Client, object: &Value) -> Result<()> {
         text(&resource["name"]),
         untyped::escape(name)
     );
-    let sent = admin.exchange(
-        http::Method::PATCH,
-        &path,
-        "application/apply-patch+yaml",
-        "application/json",
-        Some(object.to_string().into()),
-    );
-    match sent.await {
+    let send = |object: &Value| {
+        admin.exchange(
+            http::Method::PATCH,
+            &path,
+            "application/apply-patch+yaml",
+            "application/json",
+            Some(object.to_string().into()),
+        )
+    };
+    let mut outcome = send(object).await;
+    // A manifest for `kubectl apply` may have nulls or an empty resourceVersion, which a server-side apply refuses.
+    if outcome.as_ref().is_err_and(|error| error.code() == 422) {
+        let mut plain = object.clone();
+        remove_nulls(&mut plain);
+        keelson_machinery::meta::unset(&mut plain, "resourceVersion");
+        if plain != *object {
+            outcome = send(&plain).await;
+        }
+    }
+    match outcome {
         Ok(_) => Ok(()),
         Err(error) if kind == "Secret" => Err(refusal_of_secret(object, &error)),
         Err(error) => Err(Failure::new(error.to_string())),
+    }
+}
+
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
     }
 }
 

@@ -66,8 +66,13 @@ async fn a_new_pod_has_its_problem_at_once() {
 #[tokio::test]
 async fn run_returns_the_exit_code_explains_a_failure_and_ends_with_a_kill() {
     let shell = Shell::new();
-    shell.write("config/a.yml", widget("early").to_string());
-    shell.write("config/deeper/b.json", definition("example.com").to_string());
+    // `kubectl apply` accepts this null, and a plain server-side apply does not.
+    let mut early = widget("early");
+    early["size"] = Value::Null;
+    let mut typed = definition("example.com");
+    typed["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] = json!({"size": {"type": "integer"}});
+    shell.write("config/a.yml", early.to_string());
+    shell.write("config/deeper/b.json", typed.to_string());
     shell.write("config/.hidden.yaml", "[");
     let output = shell.run(
         7,

@@ -126,9 +126,9 @@ old-managers:
         storage: true
         schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}, color: {type: string}}}}
 - {do: GET /apis/versions.example.com/v2/~/lamps, await: true}
-- {do: "APPLY /apis/versions.example.com/v1/~/lamps/a?fieldManager=old", body: {apiVersion: versions.example.com/v1, kind: Lamp, size: 1}}
+- {do: "APPLY /apis/versions.example.com/v1/~/lamps/a?fieldManager=old", body: {apiVersion: versions.example.com/v1, kind: Lamp, metadata: {name: a}, size: 1}}
 - do: APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=new
-  body: &lamp {apiVersion: versions.example.com/v2, kind: Lamp}
+  body: &lamp {apiVersion: versions.example.com/v2, kind: Lamp, metadata: {name: a}}
   cases:
   - [500, {color: red}]
   - [200, {size: 1}]

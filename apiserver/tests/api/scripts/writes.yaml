@@ -253,12 +253,46 @@ old-managers:
         storage: true
         schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}, color: {type: string}}}}
 - {do: GET /apis/versions.example.com/v2/~/lamps, await: true}
-- {do: "APPLY /apis/versions.example.com/v1/~/lamps/a?fieldManager=old", body: {apiVersion: versions.example.com/v1, kind: Lamp, size: 1}}
+- {do: "APPLY /apis/versions.example.com/v1/~/lamps/a?fieldManager=old", body: {apiVersion: versions.example.com/v1, kind: Lamp, metadata: {name: a}, size: 1}}
 - do: APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=new
-  body: &lamp {apiVersion: versions.example.com/v2, kind: Lamp}
+  body: &lamp {apiVersion: versions.example.com/v2, kind: Lamp, metadata: {name: a}}
   cases:
   - [500, {color: red}]
   - [200, {size: 1}]
 - {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=old", body: *lamp, cases: [[500, {color: red}]]}
 - {do: "PATCH /apis/versions.example.com/v2/~/lamps/a?fieldManager=new", body: {color: red}}
 - {do: "APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=old", body: *lamp, code: 200}
+
+strict-requests:
+- do: APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=test
+  body: *lamp
+  cases:
+  - [400, {metadata: {name: null}}]
+  - [500, {metadata: {resourceVersion: x}}]
+  - [201, {}]
+- do: APPLY /apis/versions.example.com/v2/~/lamps/a?fieldManager=test
+  body: {apiVersion: versions.example.com/v2, kind: Lamp, metadata: {name: a}, size: null}
+  code: 422
+- {do: PATCH /apis/versions.example.com/v2/~/lamps/a, body: {metadata: {resourceVersion: null}}, code: 422}
+- do: POST /apis/versions.example.com/v2/~/lamps
+  body: *lamp
+  cases:
+  - [400, {apiVersion: null}]
+  - [400, {kind: null}, message]
+  - [422, {kind: Pod}, message|details.kind]
+- {do: POST /api/v1/~/configmaps, body: {metadata: {name: a, resourceVersion: x}}}
+- do: PATCH /api/v1/~/configmaps/a
+  cases:
+  - [200, {metadata: {resourceVersion: "0"}}]
+  - [500, {metadata: {resourceVersion: x}}]
+  - [422, {apiVersion: v9}, message]
+- {do: PUT /api/v1/~/configmaps/absent, body: {metadata: {name: absent, namespace: other}}, code: 400}
+- {do: "DELETE /api/v1/~/configmaps/a?uid=other", code: 409, ignore: message}
+- {do: "DELETE /api/v1/~/configmaps/a?resourceVersion=1", code: 409, ignore: message}
+- {do: "GET /api/v1/~/configmaps/a?export=true", code: 400, ignore: message}
+- {do: "GET /api/v1/~/configmaps?sendInitialEvents=true", code: 422}
+- {do: "GET /api/v1/~/configmaps?timeoutSeconds=x", code: 400, ignore: message}
+- {do: "GET /api/v1/~/configmaps/a?resourceVersion=x", code: 500, ignore: message}
+- {do: PATCH /api/v1/~/configmaps/a, body: {apiVersion: null}, code: 400, ignore: message}
+- {do: PATCH /apis/versions.example.com/v2/~/lamps/a, body: {metadata: null}, code: 400}
+- {do: POST /api/v1/~/configmaps, body: {metadata: {name: b, generation: -1}}, code: 422}
