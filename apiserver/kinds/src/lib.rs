@@ -191,7 +191,7 @@ pub trait Strategy: Send + Sync {
 pub fn prepare_for_create(c: &Context<'_>, object: &mut Value) {
     let s = c.resource.strategy();
     if let Some(id) = c.resource.type_id() {
-        gated::drop_disabled(id, object, None, &c.features);
+        workloads::keep_status_of_claim_templates(object, |object| gated::drop_disabled(id, object, None, &c.features));
     }
     s.prepare_for_create(c, object);
 }
@@ -206,7 +206,9 @@ pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
             .get("declaredFeatures")
             .filter(|_| is_node_status)
             .cloned();
-        gated::drop_disabled(id, object, Some(old), &c.features);
+        workloads::keep_status_of_claim_templates(object, |object| {
+            gated::drop_disabled(id, object, Some(old), &c.features)
+        });
         if let Some(declared_features) = declared_features {
             object["status"]["declaredFeatures"] = declared_features;
         }

@@ -149,7 +149,6 @@ impl Call<'_> {
                 // A read is linearizable in any case; a version that is still to come is waited for, within a bound.
                 let version = self.info.query.text("resourceVersion");
                 if !matches!(version, "" | "0") && self.resource.is_stored() {
-                    crate::cacher::parse_revision(version).map_err(|error| ApiError::new(500, "", error.message))?;
                     let cacher = self.api.registry.cacher(&self.resource)?;
                     cacher.get(&ask.namespace, &ask.name, version).await?;
                 }

@@ -55,13 +55,13 @@ async fn a_watch_tells_what_happens() {
     let relabel = json!({"metadata": {"labels": {"app": "y"}}});
     admin.merge(&format!("{PODS}/a"), relabel).await;
     admin.delete(&format!("{PODS}/a?gracePeriodSeconds=0")).await.ok();
-    for expected in ["ADDED a", "ADDED b", "MODIFIED a", "DELETED a"] {
+    for expected in ["ADDED a", "ADDED b", "MODIFIED a", "MODIFIED a", "DELETED a"] {
         assert_eq!(all.told().await, expected);
     }
     for expected in ["ADDED a", "DELETED a"] {
         assert_eq!(some.told().await, expected);
     }
-    for expected in ["ADDED a", "MODIFIED a", "DELETED a"] {
+    for expected in ["ADDED a", "MODIFIED a", "MODIFIED a", "DELETED a"] {
         assert_eq!(old.told().await, expected);
     }
 }

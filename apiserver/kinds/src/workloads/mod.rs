@@ -156,3 +156,16 @@ fn template_warnings(c: &Context<'_>, object: &Value, old: Option<&Value>) -> Ve
     }
     found
 }
+
+/// Runs `change` on all of an object but the status of a StatefulSet's claim templates. Upstream drops no field there, so a
+/// disabled one still counts as a change of the immutable templates.
+pub(crate) fn keep_status_of_claim_templates(object: &mut Value, change: impl FnOnce(&mut Value)) {
+    let templates = keelson_machinery::tree::items(&object["spec"]["volumeClaimTemplates"]);
+    let statuses: Vec<_> = templates.iter().map(|template| template["status"].clone()).collect();
+    change(object);
+    for (index, status) in statuses.into_iter().enumerate() {
+        if let Some(place) = object.pointer_mut(&format!("/spec/volumeClaimTemplates/{index}/status")) {
+            *place = status;
+        }
+    }
+}

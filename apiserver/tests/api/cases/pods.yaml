@@ -504,8 +504,7 @@
   - {/metadata/labels: {a: b}}
   - {/metadata/uid: other}
   - {/metadata/resourceVersion: "1"}
-  - why: upstream answers 500, as if the server had failed
-    /metadata/resourceVersion: x
+  - /metadata/resourceVersion: x
   - {/metadata/resourceVersion: ~}
   - {/metadata/creationTimestamp: "2020-01-01T00:00:00Z"}
   - {/metadata/creationTimestamp: x}

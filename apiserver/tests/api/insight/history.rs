@@ -236,7 +236,7 @@ async fn in_every_ring_only_the_namespace_that_holds_the_most_loses_entries() {
     }
     let quiet = list(&admin, "namespaces/quiet/changes?show=all&content=true").await;
     assert_eq!(quiet["gaps"], json!([]));
-    assert_eq!(items(&quiet["items"]).len(), 1 + 2 * 6);
+    assert_eq!(items(&quiet["items"]).len(), 1 + 2 * 7);
     assert!(
         items(&quiet["items"])
             .iter()

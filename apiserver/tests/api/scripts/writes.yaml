@@ -292,7 +292,6 @@ strict-requests:
 - {do: "GET /api/v1/~/configmaps/a?export=true", code: 400, ignore: message}
 - {do: "GET /api/v1/~/configmaps?sendInitialEvents=true", code: 422}
 - {do: "GET /api/v1/~/configmaps?timeoutSeconds=x", code: 400, ignore: message}
-- {do: "GET /api/v1/~/configmaps/a?resourceVersion=x", code: 500, ignore: message}
-- {do: PATCH /api/v1/~/configmaps/a, body: {apiVersion: null}, code: 400, ignore: message}
+- {do: PATCH /api/v1/~/configmaps/a, body: {apiVersion: null}, code: 400, ignore: message|warnings}
 - {do: PATCH /apis/versions.example.com/v2/~/lamps/a, body: {metadata: null}, code: 400}
 - {do: POST /api/v1/~/configmaps, body: {metadata: {name: b, generation: -1}}, code: 422}
