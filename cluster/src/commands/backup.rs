@@ -62,6 +62,7 @@ pub fn run(args: &BackupArgs) -> Result<()> {
             Err(Failure::new("`keelson backup --s3` sends a backup to S3, and names it"))
         }
         Some(file) => {
+            crate::host::local_nodes::check_reaches_machine(file)?;
             let mut names = Vec::new();
             let mut rest = "but no volumes or images".to_owned();
             if args.volumes {

@@ -177,6 +177,7 @@ pub fn run(args: &BundleArgs) -> Result<()> {
         .file
         .clone()
         .unwrap_or_else(|| format!("keelson-bundle-{}.tar.gz", data::timestamp()).into());
+    crate::host::local_nodes::check_reaches_machine(&path)?;
     let file = File::options()
         .write(true)
         .create_new(true)

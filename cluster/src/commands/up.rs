@@ -7,7 +7,7 @@ use crate::host::local_nodes::{self, LocalCluster, NODES_MAX};
 use crate::host::lock::{self, CommandLock};
 use crate::host::{control, handover, images, preflight, previous_binary, start_request, systemd, watchdog};
 use crate::operations::up::{self, Applied};
-use crate::operations::{backup, down, join, local_cluster, test_cluster, upgrade};
+use crate::operations::{backup, down, join, local_cluster, upgrade};
 use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use crate::state::version;
@@ -56,7 +56,7 @@ pub struct UpArgs {
 
 pub fn run(args: &UpArgs) -> Result<()> {
     let layout = &Layout::new(&args.name.name)?;
-    test_cluster::directory::check_kubeconfig_is_for_user()?;
+    crate::host::test_clusters::check_kubeconfig_is_for_user()?;
     if args.nodes.is_some()
         || args.publish.is_some()
         || !preflight::is_root()

@@ -24,4 +24,5 @@ pub mod requests;
 pub mod standard_paths;
 pub mod start_request;
 pub mod systemd;
+pub mod test_clusters;
 pub mod watchdog;

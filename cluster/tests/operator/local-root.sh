@@ -13,9 +13,13 @@ pod web '"nodeName": "node-3"'
 kubectl expose pod web --type LoadBalancer --port 8000 --target-port 8080
 eventually curl -fsS -m 2 http://127.0.0.1:8080
 traces | diff before -
+refuses 'a file of the node' keelson backup --name three /var/lib/three.backup
+keelson bundle --name three
+ls keelson-bundle-*
 keelson upgrade --name three
 keelson down --name three
-keelson up --name three
+keelson up --name three --kubeconfig /var/log/kubeconfig
+prints node-3 kubectl --kubeconfig /var/log/kubeconfig get nodes
 eventually curl -fsS -m 2 http://127.0.0.1:8080
 keelson down --name three --purge
 test ! -e /var/lib/keelson-local

@@ -184,7 +184,7 @@ pub fn down(args: &DownArgs) -> Result<()> {
         let name = args
             .name
             .clone()
-            .or_else(directory::name_in_environment)
+            .or_else(crate::host::test_clusters::name_in_environment)
             .or(current.map(|cluster| cluster.name));
         vec![name.unwrap_or_else(|| DEFAULT_NAME.into())]
     };

@@ -22,4 +22,4 @@ mod uplink;
 mod user_namespace;
 
 pub use directory::{LocalCluster, NODES_MAX, Node};
-pub use root_directory::is_inside_node;
+pub use root_directory::{check_reaches_machine, is_inside_node};

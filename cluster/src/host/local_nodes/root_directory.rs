@@ -8,7 +8,8 @@ use super::{LocalCluster, Node, uplink};
 use crate::host::{cgroups, packages};
 use crate::state::data::{entries, name};
 use keelson_stdx::atomic;
-use keelson_stdx::failure::{Context, Result};
+use keelson_stdx::failure::{Context, Failure, Result};
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::mount::{self, FsOpenFlags, MountFlags, MountPropagationFlags, UnmountFlags};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -39,6 +40,28 @@ const NEW_FILE_SYSTEMS: [(&str, &str, &str); 3] = [
 /// Returns whether this process runs in a node of a local cluster.
 pub fn is_inside_node() -> bool {
     Path::new(MARKER).exists()
+}
+
+/// Fails if this is a node that would keep a new file at `path` to itself. The user would not find it, and a purge would
+/// delete it.
+pub fn check_reaches_machine(path: &Path) -> Result<()> {
+    let mount_of = |path: &Path| {
+        statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID)
+            .ok()
+            .map(|status| status.stx_mnt_id)
+    };
+    let directory = path.with_file_name(".");
+    if is_inside_node()
+        && ["/", "/run"]
+            .iter()
+            .any(|own| mount_of(own.as_ref()) == mount_of(&directory))
+    {
+        return Err(Failure::new(format!(
+            "{} would be a file of the node, and not of this machine: choose another directory, such as your home",
+            path.display()
+        )));
+    }
+    Ok(())
 }
 
 /// Makes the node's directory the root of this mount namespace. The node gets the directories in `shared` even where its
@@ -157,8 +180,7 @@ fn share_top_level(source: &Path) -> Result<()> {
 }
 
 fn create_directory(path: &Path) -> Result<()> {
-    fs::create_dir_all(path)
-        .map_err(|error| keelson_stdx::failure::Failure::of_file(format!("create {}", path.display()), &error))
+    fs::create_dir_all(path).map_err(|error| Failure::of_file(format!("create {}", path.display()), &error))
 }
 
 /// Creates a symbolic link, unless the node has something at `path`.

@@ -158,6 +158,10 @@ fn start(cluster: &LocalCluster, request: &Request, settings: &Settings) -> Resu
         return Err(failure);
     }
 
+    // The node writes the context too, but may not see the user's kubeconfig.
+    let layout = cluster.layout(Node::CONTROL_PLANE)?;
+    crate::operations::up::merge_kubeconfigs(&layout, &control_plane_state(cluster)?, !was_publishing);
+
     let workers: Vec<Node> = (2..=count).map(Node).collect();
     let worker_flags = request.settings.flags(settings::is_for_all_nodes);
     in_parallel(&workers, |node| turn_on(cluster, node, &worker_flags))?;

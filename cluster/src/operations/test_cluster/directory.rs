@@ -41,13 +41,9 @@ struct Root {
 }
 
 impl Root {
-    fn path() -> PathBuf {
-        std::env::temp_dir().join(format!("keelson-test-{}", rustix::process::geteuid().as_raw()))
-    }
-
     fn lock() -> Result<Root> {
         let user = rustix::process::geteuid().as_raw();
-        let path = Root::path();
+        let path = crate::host::test_clusters::directory();
         let step = || format!("use {} (TMPDIR chooses another place)", path.display());
         DirBuilder::new()
             .recursive(true)
@@ -102,23 +98,6 @@ pub fn has_process(directory: &Path) -> bool {
         open_stop_pipe(directory),
         Err(rustix::io::Errno::NXIO | rustix::io::Errno::NOENT)
     )
-}
-
-/// Returns the name of the test cluster whose kubeconfig is in `KUBECONFIG`, even if it has stopped.
-pub fn name_in_environment() -> Option<String> {
-    let kubeconfig = crate::host::kubeconfig::default_path();
-    let directory = kubeconfig.parent()?;
-    let name = directory.file_name()?.to_str()?;
-    (directory.parent()? == std::path::absolute(Root::path()).ok()?).then(|| name.to_owned())
-}
-
-/// Fails if `KUBECONFIG` is a test cluster's own file. With a real cluster's context in it, tests would run there.
-pub fn check_kubeconfig_is_for_user() -> Result<()> {
-    name_in_environment().map_or(Ok(()), |name| {
-        Err(Failure::new(format!(
-            "KUBECONFIG names the file of the test cluster {name:?}: run `unset KUBECONFIG` first"
-        )))
-    })
 }
 
 /// Returns a name that no other cluster has.
