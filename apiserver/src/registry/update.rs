@@ -147,8 +147,8 @@ impl Registry {
 pub(super) fn required_revision(object: &Value) -> Result<Option<Revision>, ApiError> {
     match meta::resource_version(object) {
         "" | "0" => Ok(None),
-        text => match text.parse::<u64>() {
-            Ok(number) => Ok(Some(number.try_into().unwrap_or(Revision::MAX))),
+        text => match text.parse() {
+            Ok(revision) => Ok(Some(revision)),
             Err(_) => Err(ApiError::new(
                 500,
                 "",
