@@ -220,7 +220,8 @@ impl Allocation<'_> {
                 None => "the provided network does not match the current range".into(),
             }));
         }
-        if self.take(ip).await? || (!self.dry_run && Addresses(&self.registry).adopt(ip, &self.owner).await?) {
+        // Upstream checks only the range of an address in a dry run.
+        if self.dry_run || self.take(ip).await? || Addresses(&self.registry).adopt(ip, &self.owner).await? {
             return Ok(Ok(()));
         }
         Ok(Err("provided IP is already allocated".into()))

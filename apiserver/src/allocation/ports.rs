@@ -22,6 +22,7 @@ pub fn held(service: &Value) -> Ports {
 struct Pool<'a> {
     range: (u16, u16),
     used: &'a mut Ports,
+    dry_run: bool,
 }
 
 impl Pool<'_> {
@@ -30,6 +31,8 @@ impl Pool<'_> {
         match u16::try_from(port).ok().filter(|port| (first..=last).contains(port)) {
             Some(port) if self.used.insert(port) => Ok(()),
             Some(_) => Err("provided port is already allocated".into()),
+            // Upstream checks the range of a port only in the real write.
+            None if self.dry_run => Ok(()),
             None => Err(format!(
                 "provided port is not in the valid range. The range of valid ports is {first}-{last}"
             )),
@@ -115,6 +118,7 @@ impl Allocation<'_> {
             Pool {
                 range: bitmap.range,
                 used,
+                dry_run: self.dry_run,
             }
             .assign(service, old)
         };

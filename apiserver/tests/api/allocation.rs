@@ -152,11 +152,14 @@ async fn records_are_added_at_the_start_and_leaks_are_collected() {
         erase(&*c.storage(), prefix).await;
     }
     let server = c.second_server().await;
-    let (admin, dry) = (identity_mocks::admin_of(&server), format!("{SERVICES}?dryRun=All"));
+    let admin = identity_mocks::admin_of(&server);
     let assert_held = async |ip, port| {
-        assert_refused(admin.post(&dry, fixed("new", ip, 0)).await, "IP is already allocated");
         assert_refused(
-            admin.post(&dry, fixed("new", "", port)).await,
+            admin.post(SERVICES, fixed("new", ip, 0)).await,
+            "IP is already allocated",
+        );
+        assert_refused(
+            admin.post(SERVICES, fixed("new", "", port)).await,
             "port is already allocated",
         );
     };
@@ -166,7 +169,7 @@ async fn records_are_added_at_the_start_and_leaks_are_collected() {
     let interval = Duration::from_millis(50);
     let _eager = c.second_server_with(|o| o.limits.repair_interval = interval).await;
     until("the leaks are free", async || {
-        admin.post(&dry, fixed("new", "10.96.0.8", 30008)).await.code == 201
+        admin.post(SERVICES, fixed("heir", "10.96.0.8", 30008)).await.code == 201
     })
     .await;
     assert_held("10.96.0.7", 30007).await;

@@ -20,6 +20,18 @@ mutating:
       - patchType: ApplyConfiguration
         applyConfiguration:
           expression: "Object{spec: Object.spec{containers: [Object.spec.containers{name: 'c', args: ['a']}]}}"
+  - name: misnamed
+    policies:
+      mutations:
+      - patchType: ApplyConfiguration
+        applyConfiguration:
+          expression: "Object{spec: Object.spec{containers: ['s'].map(name, Object.spec.container{name: name})}}"
+  - name: misnamed-patch
+    policies:
+      mutations:
+      - patchType: JSONPatch
+        jsonPatch:
+          expression: "[JSONPatch{op: 'add', path: '/spec/affinity', value: Object.a{podAffinity: Object.b{}}}]"
   - name: sidecar
     policies:
       variables: [{name: image, expression: "'proxy:' + namespaceObject.metadata.name"}]
@@ -183,6 +195,12 @@ steps:
 - do: POST /api/v1/namespaces/plain/pods?dryRun=All
   body: {metadata: {name: a, labels: {policy: atomic}}, spec: *pod}
   expect: "may not mutate atomic"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a, labels: {policy: misnamed}}, spec: *pod}
+  expect: "type mismatch: unexpected type name"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a, labels: {policy: misnamed-patch}}, spec: *pod}
+  expect: "type mismatch: unexpected type name"
 - do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
   body: {metadata: {name: a, labels: {policy: limit}}, data: {count: "4"}}
   expect: "over 3 in plain"

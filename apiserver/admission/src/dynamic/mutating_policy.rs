@@ -5,7 +5,7 @@ use super::review::Review;
 use super::view::View;
 use keelson_apply::managed;
 use keelson_apply::schema_cursor::{List, SchemaCursor};
-use keelson_cel::admission::{Purpose, Scope, to_json};
+use keelson_cel::admission::{Purpose, Scope, check_type_names, to_json};
 use keelson_kinds::Kind;
 use keelson_machinery::meta;
 use keelson_machinery::patch::json_patch;
@@ -109,7 +109,10 @@ impl<'a> Invocation<'a, '_> {
             let patch = review.evaluate(|review| {
                 let inputs = review.inputs(&view, &self.params);
                 let scope = Scope::new(&inputs, &policy.variables, &review.decisions, BUDGET);
-                to_json(&scope.evaluate(expression)?).map_err(|e| e.to_string())
+                let result = scope.evaluate(expression)?;
+                let patch = to_json(&result).map_err(|error| error.to_string())?;
+                check_type_names(&result).map_err(|error| error.to_string())?;
+                Ok(patch)
             });
             match patch.await.and_then(|patch| apply(&view, *purpose, &patch)) {
                 Ok(patched) => changed |= review.replace(view, patched, object).await?,

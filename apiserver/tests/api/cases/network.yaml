@@ -28,8 +28,7 @@
   - {/spec/ports/0/appProtocol: a b}
   - {/spec/ports/0/appProtocol: kubernetes.io/h2c}
   - {/spec/ports/0/nodePort: 30000}
-  - why: upstream's dry run does not look at the range, though the write is refused
-    /spec/ports/0/nodePort: 80
+  - /spec/ports/0/nodePort: 80
     /spec/type: NodePort
   - {/spec/ports/0/nodePort: 30000, /spec/type: NodePort}
   - {/spec/ports/1: {port: 81}}
@@ -48,8 +47,7 @@
   - {/spec/externalName: a b}
   - {/spec/clusterIP: a}
   - {/spec/clusterIP: 10.0.0.1}
-  - why: upstream's dry run does not look whether the address is free, though the write is refused
-    /spec/clusterIP: 10.96.0.1
+  - /spec/clusterIP: 10.96.0.1
   - {/spec/clusterIP: 10.96.0.77}
   - {/spec/clusterIP: 010.096.0.77}
   - {/spec/clusterIP: None, /spec/type: NodePort}
@@ -89,8 +87,7 @@
   - {/spec/internalTrafficPolicy: What}
   - {/spec/healthCheckNodePort: 30005}
   - {/spec/healthCheckNodePort: 30005, /spec/type: LoadBalancer, /spec/externalTrafficPolicy: Cluster}
-  - why: upstream's dry run does not look at the range, though the write is refused
-    /spec/healthCheckNodePort: 5
+  - /spec/healthCheckNodePort: 5
     /spec/type: LoadBalancer
     /spec/externalTrafficPolicy: Local
   - {/spec/sessionAffinity: What}

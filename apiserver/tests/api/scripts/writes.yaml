@@ -195,6 +195,17 @@ templates:
   - [200, {spec: {template: {spec: {nodeSelector: {}}}}}]
   - [200, {spec: {template: {spec: {affinity: {}}}}}]
 
+# A dry run checks the range of an address and the use of a node port, but not the other way round.
+allocation:
+- do: POST /api/v1/~/services
+  body: {metadata: {name: a}, spec: {type: NodePort, clusterIP: 10.96.0.77, ports: [{port: 80, nodePort: 30077}]}}
+- do: POST /api/v1/~/services?dryRun=All
+  body: {metadata: {name: b}, spec: {type: NodePort, clusterIP: 10.96.0.77, ports: [{port: 80, nodePort: 30078}]}}
+  cases:
+  - [201, {}]
+  - [201, {spec: {ports: [{port: 80, nodePort: 80}]}}]
+  - [422, {spec: {ports: [{port: 80, nodePort: 30077}]}}]
+
 # Endpoints go in the same request as their Service, so that the next request can create new ones.
 endpoints:
 - {do: POST /api/v1/~/endpoints, cases: [[201, {metadata: {name: a}}], [201, {metadata: {name: held}}]]}

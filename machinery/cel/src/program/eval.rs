@@ -4,8 +4,9 @@ use crate::cost::{ACCESS, NEW_LIST, NEW_MAP, result_cost};
 use crate::library::{all_found, found};
 use crate::stack::level;
 use crate::types::{Native, Type};
-use crate::value::{Error, Evaluated, Key, Map, Text, Value, show};
+use crate::value::{Error, Evaluated, Key, Map, ObjectLiteral, Text, Value, show};
 use crate::work;
+use std::sync::Arc;
 
 /// Arguments that a function can have, with its receiver.
 const ARGS_MAX: usize = 4;
@@ -142,7 +143,11 @@ impl<'a> Machine<'a, '_> {
                 value => Ok(value),
             },
             Node::List(items) => self.list(items),
-            Node::Map(entries) => self.map(entries),
+            Node::Map(entries) => self.map(entries).map(Value::Map),
+            Node::Object(type_name, fields) => {
+                let fields = self.map(fields)?;
+                Ok(Value::Map(Map::Object(Arc::new(ObjectLiteral { type_name, fields }))))
+            }
             Node::Loop(inner) => self.fold(inner),
             Node::Lazy(index) => {
                 self.charge(ACCESS)?;
@@ -245,7 +250,7 @@ impl<'a> Machine<'a, '_> {
         Ok(Value::list(values))
     }
 
-    fn map(&mut self, entries: &'a [(Node, Node, bool)]) -> Evaluated<'a> {
+    fn map(&mut self, entries: &'a [(Node, Node, bool)]) -> Result<Map<'a>, Error> {
         let mut values = Vec::with_capacity(entries.len());
         for (key, value, is_optional) in entries {
             let key = self.eval(key)?;
@@ -262,7 +267,7 @@ impl<'a> Machine<'a, '_> {
             }
         }
         self.charge(NEW_MAP)?;
-        Map::from_entries(values).map(Value::Map)
+        Map::from_entries(values)
     }
 
     fn fold(&mut self, inner: &'a Loop) -> Evaluated<'a> {

@@ -111,6 +111,8 @@ enum Node {
     Else(Box<[Node; 2]>, bool),
     List(Vec<(Node, bool)>),
     Map(Vec<(Node, Node, bool)>),
+    /// An object literal: the name of its type, and its fields.
+    Object(Box<str>, Vec<(Node, Node, bool)>),
     Loop(Box<Loop>),
     /// What a loop collected so far, taken out of it: it grows without a copy.
     Taken(usize),

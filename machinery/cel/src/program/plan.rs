@@ -102,7 +102,10 @@ impl<'a> Planner<'a> {
                 }
                 Node::Map(entries)
             }
-            Kind::Object { fields, .. } => {
+            Kind::Object {
+                name: type_name,
+                fields,
+            } => {
                 let mut entries = Vec::with_capacity(fields.len());
                 for field in fields {
                     let name = crate::decl::unescape(&field.name).unwrap_or(field.name.as_str().into());
@@ -112,7 +115,7 @@ impl<'a> Planner<'a> {
                         field.optional,
                     ));
                 }
-                Node::Map(entries)
+                Node::Object(type_name.as_str().into(), entries)
             }
             Kind::Fold(fold) => self.fold(fold)?,
         })

@@ -14,6 +14,14 @@ pub enum Map<'a> {
     Values(Arc<BTreeMap<Key<'a>, Value<'a>>>),
     /// The attributes or capacities of a device: an unknown domain reads as an empty map.
     Domains(Arc<BTreeMap<Key<'a>, Value<'a>>>),
+    Object(Arc<ObjectLiteral<'a>>),
+}
+
+/// The value of a literal such as `Object.spec{…}`, which reads like a map of its fields.
+#[derive(Debug)]
+pub struct ObjectLiteral<'a> {
+    pub type_name: &'a str,
+    pub fields: Map<'a>,
 }
 
 /// A key of a computed map. Numbers are the same key whatever their type.
@@ -93,6 +101,7 @@ impl<'a> Map<'a> {
         match self {
             Map::Json(members, _) => members.len(),
             Map::Values(entries) | Map::Domains(entries) => entries.len(),
+            Map::Object(object) => object.fields.len(),
         }
     }
 
@@ -116,6 +125,7 @@ impl<'a> Map<'a> {
                 Some(Ok(known.unwrap_or_else(|| Value::Map(Map::Values(Arc::default())))))
             }
             Map::Values(entries) => entries.get(&Key::String(Text::Shared(name.into()))).cloned().map(Ok),
+            Map::Object(object) => object.fields.get_str(name),
         }
     }
 
@@ -126,6 +136,7 @@ impl<'a> Map<'a> {
     /// The value under a key of an expression, which has escapes in names of fields.
     pub fn get(&self, key: &Value<'a>) -> Result<Option<Value<'a>>, Error> {
         let found = match (self, key) {
+            (Map::Object(object), _) => return object.fields.get(key),
             (_, Value::String(name)) if self.is_object() => unescape(name).and_then(|name| self.get_str(&name)),
             (Map::Json(..) | Map::Domains(_), Value::String(name)) => self.get_str(name),
             (Map::Json(_, Some(_)), _) => return Err(Error::NO_OVERLOAD),
@@ -154,6 +165,7 @@ impl<'a> Map<'a> {
                 members.keys().map(|k| Value::String(name(k))).collect()
             }
             Map::Values(entries) | Map::Domains(entries) => entries.keys().map(Key::value).collect(),
+            Map::Object(object) => object.fields.keys(),
         }
     }
 

@@ -12,7 +12,7 @@ pub use compare::{compare, equal};
 pub use convert::{Target, convert};
 pub use json::from_json;
 pub use list::List;
-pub use map::{Key, Map};
+pub use map::{Key, Map, ObjectLiteral};
 pub use show::show;
 pub use text::Text;
 pub use time::{Time, duration_text};
