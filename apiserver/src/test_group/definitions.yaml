@@ -30,7 +30,12 @@ Fault:
   additionalPrinterColumns:
   - {name: Verbs, type: string, jsonPath: .spec.verbs}
   - {name: Resources, type: string, jsonPath: .spec.resources}
+  - {name: Users, type: string, jsonPath: .spec.users}
+  - {name: Namespace, type: string, jsonPath: .spec.namespace}
+  - {name: Object, type: string, jsonPath: .spec.object}
   - {name: Answer, type: string, jsonPath: .spec.answer}
+  - {name: Delay, type: string, jsonPath: .spec.delay}
+  - {name: Lag, type: string, jsonPath: .spec.lag}
   - {name: Times, type: integer, jsonPath: .spec.times}
   - {name: Hits, type: integer, jsonPath: .status.hits}
   schema:

@@ -96,10 +96,15 @@ impl<'a> ResourcePattern<'a> {
         self.plural == plural && self.group.is_none_or(|own| own == group) && self.subresource == subresource
     }
 
-    fn is_served(&self, catalogue: &Catalogue) -> bool {
+    /// Returns whether a request can match. With `is_namespaced`, it must be one in a namespace.
+    fn is_served(&self, catalogue: &Catalogue, is_namespaced: bool) -> bool {
         let is_of_kind = |kind: &Arc<Kind>| {
             let mut subresources = kind.subresources.iter().map(|subresource| subresource.name).chain([""]);
-            kind.group != GROUP && subresources.any(|subresource| self.matches(&kind.group, &kind.plural, subresource))
+            // A request for a Namespace counts as one in that namespace.
+            let has_scope = !is_namespaced || kind.namespaced || kind.is("", "namespaces");
+            kind.group != GROUP
+                && has_scope
+                && subresources.any(|subresource| self.matches(&kind.group, &kind.plural, subresource))
         };
         catalogue.kinds().any(is_of_kind) || catalogue.remotes().any(|remote| self.group == Some(&remote.group))
     }
@@ -127,17 +132,18 @@ pub(super) fn validate(spec: &Value, catalogue: &Catalogue) -> Result<(), FieldE
             "cannot select the verb create, whose path has no name",
         ));
     }
-    match resources
-        .iter()
-        .position(|pattern| !ResourcePattern::parse(text(pattern)).is_served(catalogue))
-    {
-        Some(index) => Err(FieldError::invalid(
-            format!("spec.resources[{index}]"),
-            &resources[index],
-            "must be a resource of this cluster, in the form PLURAL[.GROUP][/SUBRESOURCE]",
-        )),
-        None => Ok(()),
+    for (index, resource) in resources.iter().enumerate() {
+        let pattern = ResourcePattern::parse(text(resource));
+        let rule = if !pattern.is_served(catalogue, false) {
+            "must be a resource of this cluster, in the form PLURAL[.GROUP][/SUBRESOURCE]; `kubectl api-resources` lists them"
+        } else if !pattern.is_served(catalogue, !text(&spec["namespace"]).is_empty()) {
+            "has no namespace, so remove spec.namespace"
+        } else {
+            continue;
+        };
+        return Err(FieldError::invalid(format!("spec.resources[{index}]"), resource, rule));
     }
+    Ok(())
 }
 
 /// A request, as far as Faults select it.

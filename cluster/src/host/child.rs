@@ -2,9 +2,10 @@
 
 use keelson_stdx::failure::{Context, Failure, Result};
 use rustix::process::{Pid, Signal};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -26,7 +27,10 @@ pub fn run(command_line: &[OsString], variables: &[(&str, PathBuf)]) -> Result<i
     crate::host::api::block_on(async {
         let mut terminations = signal(SignalKind::terminate()).context(step)?;
         let mut interrupts = signal(SignalKind::interrupt()).context(step)?;
-        let mut child = command.spawn().context(step)?;
+        let mut child = command
+            .spawn()
+            .map_err(|error| explain(program, &error))
+            .context(step)?;
         loop {
             let received = tokio::select! {
                 status = child.wait() => {
@@ -49,7 +53,36 @@ pub fn run(command_line: &[OsString], variables: &[(&str, PathBuf)]) -> Result<i
     })
 }
 
+/// Says why a command did not start. The kernel also reports a missing interpreter as a missing file.
+fn explain(program: &OsStr, error: &io::Error) -> String {
+    let is_missing = error.kind() == io::ErrorKind::NotFound;
+    let bytes = program.as_encoded_bytes();
+    if is_missing && bytes.contains(&b'/') && Path::new(program).is_file() {
+        "its interpreter does not exist: check the line `#!`, and that it does not end with CR LF".into()
+    } else if is_missing && bytes.contains(&b' ') {
+        format!("{error}: put `sh -c` before a command line for the shell")
+    } else {
+        error.to_string()
+    }
+}
+
 fn is_in_foreground() -> bool {
     let terminal = std::fs::File::open("/dev/tty");
     terminal.is_ok_and(|terminal| rustix::termios::tcgetpgrp(terminal) == Ok(rustix::process::getpgrp()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_does_not_start_gets_its_remedy() {
+        let directory = tempfile::tempdir().unwrap();
+        let script = directory.path().join("script");
+        keelson_stdx::atomic::write_unsynced(&script, b"#!/bin/sh\r\ntrue\r\n", 0o755).unwrap();
+        let missing = io::Error::from(io::ErrorKind::NotFound);
+        assert!(explain(script.as_os_str(), &missing).contains("CR LF"));
+        assert!(explain("make && make test".as_ref(), &missing).contains("sh -c"));
+        assert_eq!(explain("mkae".as_ref(), &missing), missing.to_string());
+    }
 }

@@ -86,14 +86,16 @@ pub fn root() -> Result<()> {
         return Ok(());
     }
     let names = super::local_nodes::LocalCluster::names();
-    let own = if names.is_empty() {
-        "You have no local cluster".to_owned()
-    } else {
-        format!("For a local cluster of yours, give its --name: {}", names.join(", "))
-    };
-    Err(Failure::new(format!(
-        "this command must run as root to act on this machine's own cluster; run it with sudo if you mean that one. {own}"
-    )))
+    if !names.is_empty() {
+        return Err(Failure::new(format!(
+            "check --name: your local clusters are {}. Any other name means a cluster of the machine itself, which needs root",
+            names.join(", ")
+        )));
+    }
+    Err(Failure::new(
+        "this command must run as root to act on this machine's own cluster; run it with sudo if you mean that one. You have \
+         no local cluster",
+    ))
 }
 
 /// Fails unless this process may create containers, and then names what can run instead.

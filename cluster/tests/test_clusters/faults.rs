@@ -48,6 +48,10 @@ async fn a_fault_hits_exactly_the_requests_that_it_selects() {
         ("--answer 200", "400 to 599"),
         ("--answer 500 --verb put", "supported values"),
         ("--answer 500 --resource deployment", "PLURAL"),
+        (
+            "--answer 500 --resource pods,nodes --namespace shop",
+            "has no namespace",
+        ),
         ("--answer 500 --verb create --object a", "has no name"),
         ("--delay 2000000h", "at most 1h"),
         ("--lag 1s --verb get", "only to the verb watch"),

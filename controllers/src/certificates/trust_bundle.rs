@@ -5,10 +5,17 @@ use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Error, Outcome};
 use keelson_client::{Client, DynamicObject, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::well_known::API_SERVING_SIGNER;
+use keelson_pki::Certificate;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
 const BUNDLES: Resource = Resource("certificates.k8s.io", "v1", "clustertrustbundles");
+
+/// Returns whether the file can be a bundle. That of envtest cannot: it is the server's own certificate.
+pub fn has_only_cas(options: &crate::Options) -> bool {
+    Certificate::all_from_pem(options.root_ca_pem.as_bytes())
+        .is_ok_and(|certificates| !certificates.is_empty() && certificates.iter().all(Certificate::is_ca))
+}
 
 /// Runs the controller until it is dropped.
 pub async fn run(context: Context) {

@@ -222,7 +222,7 @@ pub static CONTROLLERS: &[Controller] = &[
     )
     .account("kube-apiserver-serving-clustertrustbundle-publisher")
     .workers(1)
-    .needs("--root-ca-file", |options| !options.root_ca_pem.is_empty())
+    .needs("--root-ca-file", crate::certificates::trust_bundle::has_only_cas)
     .behind(Gate::ClusterTrustBundle),
     row(
         "podcertificaterequest-cleaner-controller",

@@ -2,6 +2,7 @@
 
 use crate::commands::insight::session::{KubeconfigArgs, object_name};
 use crate::host::api::NODES;
+use crate::host::{kubeconfig, test_clusters};
 use crate::operations::test_cluster::directory;
 use crate::operations::test_cluster::snapshot::Snapshot;
 use clap::{Args, ValueEnum};
@@ -33,7 +34,12 @@ impl Target {
     /// Returns a client of the cluster, unless that is not a test cluster.
     async fn connect(&self) -> Result<Client> {
         let step = || "find the test cluster (set KUBECONFIG or --name; `keelson test list` shows both)";
-        let connection = match &self.name {
+        // The file of a cluster that has stopped is gone, while the variable still names it.
+        let name = self.name.clone().or_else(|| {
+            test_clusters::name_in_environment()
+                .filter(|_| !kubeconfig::default_path().exists() && self.kubeconfig.read().is_err())
+        });
+        let connection = match &name {
             Some(name) => {
                 let cluster = directory::list()?.into_iter().find(|cluster| cluster.name == *name);
                 let cluster = cluster.ok_or_else(|| format!("{name:?} is not up")).context(step)?;
@@ -88,7 +94,8 @@ pub async fn save(args: &SaveArgs) -> Result<()> {
         outcome => outcome.context(|| "save the cluster")?,
     };
     if let Some(path) = &args.to {
-        Snapshot::download(&client, name).await?.write(path)?;
+        let written = Snapshot::download(&client, name).await?.write(path);
+        written.context(|| format!("the cluster has the save {name}, but --to has failed"))?;
     }
     println!("saved the test cluster and its simulated nodes as {name}");
     Ok(())

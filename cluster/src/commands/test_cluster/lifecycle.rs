@@ -164,6 +164,9 @@ pub struct DownArgs {
     /// Name of the cluster (default: the test cluster of the current context, or else `default`)
     #[arg(long, value_parser = object_name)]
     name: Option<String>,
+    /// The same as --name
+    #[arg(value_name = "NAME", value_parser = object_name, conflicts_with_all = ["name", "all"])]
+    positional_name: Option<String>,
     /// Stop all your test clusters
     #[arg(long, conflicts_with = "name")]
     all: bool,
@@ -184,6 +187,7 @@ pub fn down(args: &DownArgs) -> Result<()> {
         let name = args
             .name
             .clone()
+            .or(args.positional_name.clone())
             .or_else(crate::host::test_clusters::name_in_environment)
             .or(current.map(|cluster| cluster.name));
         vec![name.unwrap_or_else(|| DEFAULT_NAME.into())]

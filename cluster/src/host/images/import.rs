@@ -45,7 +45,8 @@ pub fn unpack(layout: &Layout, input: &mut (dyn Read + Send)) -> Result<Vec<Stri
         copied => copied.map(drop).context(|| "read the archive")?,
     }
     let name = |line: &str| Some(line.strip_prefix("unpacking ")?.split(" (").next()?.to_owned());
-    Ok(printed?.lines().filter_map(name).collect())
+    let printed = printed.context(|| "import the archive, which must be one of `docker save` or in the OCI format")?;
+    Ok(printed.lines().filter_map(name).collect())
 }
 
 /// Without it, containerd 2 prints no whole names, and unpacks only for its default snapshotter.
