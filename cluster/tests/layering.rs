@@ -545,7 +545,7 @@ const API_READERS: &[(Trust, &[&str])] = &[
             "components/bootstrap_objects.rs",
             "components/control_plane/withdraw.rs",
             "components/datastore_health.rs",
-            "components/dns_objects.rs",
+            "components/dns/",
             "components/load_balancer.rs",
             "components/local_volumes.rs",
             "components/monitoring/",

@@ -65,6 +65,8 @@ nav:
           - docs/guides/configuration.md
           - docs/guides/machines.md
           - docs/guides/control-plane.md
+          - docs/guides/add-ons.md
+          - docs/guides/container-runtimes.md
           - docs/guides/across-networks.md
           - docs/guides/backup-and-upgrade.md
           - docs/guides/kubernetes-versions.md

@@ -62,6 +62,7 @@ mod userns;
 mod volumes;
 
 pub use cgroups::CgroupDriver;
+pub use cri::find_network_namespace;
 pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
 pub use images::preload_image;

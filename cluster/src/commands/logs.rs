@@ -56,6 +56,11 @@ pub fn run(args: &LogsArgs) -> Result<()> {
         Some(cluster) => cluster.layout(Node::CONTROL_PLANE)?,
         None => crate::host::preflight::root().and_then(|()| Layout::new(&args.name.name))?,
     };
+    if args.containerd && crate::host::runtime::is_external(&layout, None) {
+        return Err(Failure::new(
+            "this machine has an external runtime: read its log with `journalctl -u containerd` or `journalctl -u crio`",
+        ));
+    }
     let path = if args.containerd {
         layout.containerd_log()
     } else {

@@ -310,7 +310,9 @@ fn images(layout: &Layout, command: ImagesCommand) -> Result<()> {
     if local.is_none() {
         crate::host::preflight::root()?;
     }
-    if local.is_none() && crate::host::containerd::running(layout).is_none() {
+    let has_runtime =
+        crate::host::runtime::is_external(layout, None) || crate::host::containerd::running(layout).is_some();
+    if local.is_none() && !has_runtime {
         return Err(Failure::new(format!(
             "cluster {:?} is not up, so its containerd is not running: start it with `keelson up --name {}`",
             layout.name, layout.name

@@ -68,7 +68,7 @@ async fn serve(args: PodNetworkArgs, stop: &CancellationToken) -> Result<()> {
     let own = registered(&client, &node_name).await;
     kernel_settings::write(&kernel_settings::forwarding(&args.cluster_cidr)?)?;
     std::fs::create_dir_all(&args.cni_conf_dir).context(|| "create --cni-conf-dir")?;
-    network::write_cni_file(&args.cni_conf_dir, NAME, &own, Path::new(ADDRESS_STORE), false)?;
+    network::write_cni_file(&args.cni_conf_dir, NAME, &own, Path::new(ADDRESS_STORE))?;
 
     let needs = firewall::Needs {
         udp_port: None,

@@ -31,7 +31,7 @@ pub fn run(program: &str, args: &ToolArgs) -> Result<()> {
         };
         return Err(Failure::new(format!("{program} is not installed: {source}")));
     }
-    let socket = format!("unix://{}", layout.containerd_socket().display());
+    let socket = format!("unix://{}", crate::host::runtime::stored_socket(&layout).display());
     match program {
         "ctr" => command = containerd::ctr_command(&layout),
         "crictl" => {

@@ -1,6 +1,6 @@
 //! Installs the objects that the other components need.
 
-use super::{Context, Master, dns_objects, identity};
+use super::{Context, Master, dns, identity};
 use crate::operations::objects::{binding, create};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use keelson_client::{Api, Client};
@@ -22,7 +22,7 @@ pub fn start(ctx: &Context, master: &Master) {
             drop(current.subscribe().wait_for(Option::is_some).await);
             let mut install = std::pin::pin!(async {
                 identity::install(&admin, &identities).await?;
-                tokio::try_join!(ensure(&admin), dns_objects::install(&admin, &ctx.state))
+                tokio::try_join!(ensure(&admin), dns::objects::install(&admin, &ctx.state))
             });
             let in_time = tokio::time::timeout(GRANT_WAIT, &mut install).await;
             ctx.granted.send_replace(true);
@@ -33,8 +33,9 @@ pub fn start(ctx: &Context, master: &Master) {
             if !ctx.state.cluster.is_enabled(crate::state::Part::Dns) {
                 return std::future::pending().await;
             }
-            dns_objects::install_corefile(&admin, &ctx.state).await?;
-            dns_objects::publish(&admin, &ctx.state).await
+            dns::objects::install_corefile(&admin, &ctx.state).await?;
+            dns::objects::install_pods(&admin, &ctx.state).await?;
+            dns::endpoints::publish(&admin, &ctx.state).await
         }
     });
 }

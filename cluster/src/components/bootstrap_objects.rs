@@ -55,13 +55,9 @@ async fn publish(ctx: &Context, admin: &Client) -> Result<()> {
         .await?
         .ok_or("it does not exist")
         .context(|| "read the Node")?;
-    if state
-        .cluster
-        .options
-        .role_label_value
-        .as_ref()
-        .is_some_and(|value| labels[membership::LABEL] != *value)
-    {
+    let label = &labels[membership::LABEL];
+    let chosen_value = state.cluster.options.role_label_value.as_ref();
+    if label.is_null() || chosen_value.is_some_and(|value| label != value) {
         membership::label_node(admin, &state.node_name, &state.cluster).await?;
     }
     preset::publish(admin, &ctx.layout, state).await?;

@@ -3,7 +3,7 @@
 use super::Context;
 use super::supervisor::Trouble;
 use super::watched_directory::{self, CHECK, WatchedDirectory};
-use crate::host::images;
+use crate::host::{images, runtime};
 use keelson_stdx::failure::{Context as _, Result};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -45,7 +45,11 @@ async fn follow(ctx: &Context) -> Result<()> {
     );
     loop {
         for path in watched.due() {
-            ctx.wait_for("containerd").await;
+            ctx.wait_for(match ctx.state.external_runtime() {
+                Some(_) => super::external_runtime::NAME,
+                None => super::containerd::NAME,
+            })
+            .await;
             watched.report(
                 &path,
                 ["ImportedImages", "ImportImagesFailed"],
@@ -74,7 +78,8 @@ async fn load(ctx: &Context, path: PathBuf) -> Result<String> {
 }
 
 async fn pull(ctx: &Context, list: &Path) -> Result<Vec<String>> {
-    let (socket, mut outcomes) = (ctx.layout.containerd_socket().display().to_string(), Vec::new());
+    let socket = runtime::socket(&ctx.layout, &ctx.state).display().to_string();
+    let mut outcomes = Vec::new();
     for line in crate::state::config::read_text(list)?.lines() {
         let image = line.trim();
         if !image.is_empty() && !image.starts_with('#') {

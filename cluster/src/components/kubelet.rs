@@ -2,9 +2,10 @@
 
 use super::Context;
 use super::supervisor::Trouble;
-use crate::host::{containerd, standard_paths};
+use crate::host::{containerd, standard_node};
 use crate::state::{Part, comma_separated};
-use keelson_stdx::failure::Failure;
+use keelson_kubelet::CgroupDriver;
+use keelson_stdx::failure::{Context as _, Failure, Result};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
@@ -44,12 +45,12 @@ pub fn start(
     } = ctx;
     let pair = super::credentials::serving_pair(ctx);
     let agent = ctx.reporting("kubelet", ctx.node_client("kubelet"));
-    standard_paths::configure(layout, &mut options);
+    standard_node::directories::configure(layout, &mut options);
     options.pod_cidr = comma_separated(&state.node_cidrs);
     // `join` creates the Node. Once that is deleted, its pod ranges may be another node's.
     options.registration.create = state.joined.is_none();
     options.cluster_domain = state.cluster.domain().into();
-    options.cgroup_parent = layout.cgroup_parent();
+    options.cgroup_parent = standard_node::cgroup::kubelet_root(layout);
     options.listen = SocketAddr::from((
         state.bound_ip().map_or(state.any_ip(), |_| state.node_ip()),
         state.kubelet_port,
@@ -61,6 +62,7 @@ pub fn start(
     options.client_ca = keys.ca();
     options.static_pod_path = Some(layout.manifests());
     options.network_gate = network_gate;
+    options.labels.extend(super::dns::pod::node_label(state));
     if !state.is_master() {
         options.client_cert = crate::state::pki::worker::client_file(layout);
     }
@@ -81,15 +83,27 @@ pub fn start(
     let post = Arc::new(post);
     let own = ctx.clone();
     supervisor.keep(NAME, move |stop| {
-        let (ctx, options, client, post) = (own.clone(), options.clone(), agent.clone(), post.clone());
+        let ctx = own.clone();
+        let mut options = options.clone();
+        let client = agent.clone();
+        let post = post.clone();
         async move {
+            if ctx.state.external_runtime().is_some() {
+                let Some(prepared) = stop
+                    .run_until_cancelled(prepare_for_external_runtime(&ctx, &mut options))
+                    .await
+                else {
+                    return Ok(());
+                };
+                ctx.supervisor.local_step(NAME, prepared)?;
+            }
             while let Some(_turn) = stop.run_until_cancelled(ctx.kubelet.turn.lock()).await {
                 let round = stop.child_token();
                 let started = keelson_kubelet::Kubelet::start(options.clone(), client.clone(), round.clone()).await;
                 let handle = ctx
                     .supervisor
                     .local_step(NAME, started.map_err(|error| cannot_start(&ctx, &error)))?;
-                if let Err(error) = crate::host::cgroups::weigh_like_pods(&ctx.layout.cgroup_parent()) {
+                if let Err(error) = crate::host::cgroups::weigh_like_pods(&options.cgroup_parent) {
                     tracing::warn!(%error, "give the pods their share of the processors");
                 }
                 let run = async {
@@ -111,6 +125,20 @@ pub fn start(
         }
     });
     posted
+}
+
+/// Waits for the runtime, and adopts its cgroup driver.
+async fn prepare_for_external_runtime(ctx: &Context, options: &mut keelson_kubelet::Options) -> Result<()> {
+    // The kubelet would end the pods that another kubelet runs there.
+    if !standard_node::is_standard(&ctx.layout) {
+        return Err(Failure::new(
+            "container-runtime-endpoint needs /var/lib/kubelet: `keelson status` says what is in the way",
+        ));
+    }
+    options.cgroup_driver = CgroupDriver::detect(&options.cri_endpoint)
+        .await
+        .context(|| "ask the runtime for its cgroup driver")?;
+    Ok(())
 }
 
 fn cannot_start(ctx: &Context, error: &keelson_kubelet::Error) -> Failure {

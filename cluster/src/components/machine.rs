@@ -1,13 +1,17 @@
-//! Keeps what pods need of the machine: the cgroup, the standard paths, the link with its routes, the kernel's settings
+//! Keeps what pods need of the machine: the cgroup, the standard places, the link with its routes, the kernel's settings
 //! and the CNI configuration. Other programs and people undo such things.
 
 use super::Context;
 use crate::components::supervisor::Trouble;
-use crate::host::{cgroups, kernel_settings, network, standard_paths};
+use crate::host::standard_node::cni_plugins;
+use crate::host::standard_node::kubelet_process::KubeletProcess;
+use crate::host::{kernel_settings, network, runtime, standard_node};
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_process::machine;
-use keelson_stdx::failure::{Context as _, Result};
+use keelson_stdx::failure::Result;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 const NAME: &str = "machine";
@@ -17,11 +21,10 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// Sets all of it up, before any component starts. One failure does not keep the other steps from being tried.
 pub fn prepare(layout: &Layout, state: &State) -> Result<()> {
-    let steps = [
-        cgroups::create(&layout.cgroup_parent()),
-        standard_paths::mount(layout),
-        repair(layout, state),
-    ];
+    if !state.cluster.has_own_cni() {
+        kernel_settings::load_bridge_filter();
+    }
+    let steps = [standard_node::claim(layout, state), repair(layout, state)];
     kernel_settings::tune(layout);
     steps.into_iter().collect()
 }
@@ -30,7 +33,7 @@ fn repair(layout: &Layout, state: &State) -> Result<()> {
     if !network::is_whole(layout, state) {
         network::create(layout, state)?;
     }
-    kernel_settings::set(layout, &state.cluster.pod_cidrs)?;
+    kernel_settings::set(layout, state)?;
     // It holds the MTU of the link that has the address.
     match state.absent_address() {
         None => network::write_cni(layout, state),
@@ -54,11 +57,29 @@ pub fn start(ctx: &Context) {
     ctx.supervisor.run_until_stop(NAME, move || keep(own.clone()));
 }
 
+/// Provides what only add-ons need, so a failure does not make the node unhealthy.
+fn serve_add_ons(layout: &Layout, state: &State, kubelet_process: &mut KubeletProcess) -> Result<()> {
+    if standard_node::is_standard(layout) {
+        kubelet_process.ensure(layout, &runtime::socket(layout, state))?;
+    }
+    if standard_node::cni::is_claimed(layout) {
+        cni_plugins::copy(cni_plugins::DIRECTORY.as_ref(), cni_plugins::Selection::All)?;
+    }
+    Ok(())
+}
+
 async fn keep(ctx: Context) -> Result<()> {
+    let kubelet_process = Arc::new(Mutex::new(KubeletProcess::default()));
+    let mut last_warning = None;
     loop {
-        let Context { layout, state, .. } = ctx.clone();
-        let repaired = tokio::task::spawn_blocking(move || repair(&layout, &state));
-        let trouble = match repaired.await.context(|| "repair the machine's network")? {
+        let kubelet_process = kubelet_process.clone();
+        let served = ctx.unblock(move |layout, state| serve_add_ons(layout, state, &mut kubelet_process.lock()));
+        let warning = served.await.err().map(|error| error.to_string());
+        if let Some(error) = warning.as_ref().filter(|_| warning != last_warning) {
+            tracing::warn!(error, "prepare the machine for add-ons");
+        }
+        last_warning = warning;
+        let trouble = match ctx.unblock(repair).await {
             Ok(()) => waiting_for_address(&ctx.state).map(Trouble::Passing),
             Err(error) => Some(Trouble::Lasting(error.to_string())),
         };

@@ -19,7 +19,7 @@ pub mod datastore;
 mod datastore_health;
 pub mod datastore_quota;
 mod dns;
-mod dns_objects;
+mod external_runtime;
 mod free_memory;
 pub mod identity;
 mod images;
@@ -130,7 +130,10 @@ fn node(
     proxy: Option<options::proxy::Tuning>,
     kubelet: keelson_kubelet::Options,
 ) -> watch::Receiver<bool> {
-    containerd::start(ctx, runtime);
+    match ctx.state.external_runtime() {
+        Some(_) => external_runtime::start(ctx),
+        None => containerd::start(ctx, runtime),
+    }
     images::start(ctx);
     tunnel::start(ctx);
     machine::start(ctx);

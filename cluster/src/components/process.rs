@@ -5,11 +5,12 @@
 
 use super::{Cluster, Ended, machine};
 use crate::components;
+use crate::host::containerd::Setup;
 use crate::host::kubeconfig::targets;
 use crate::host::lock::{self, CommandLock};
 use crate::host::progress::{self, Progress};
 use crate::host::start_request::READY_TIMEOUT;
-use crate::host::{data_directory, handover, preflight, previous_binary, watchdog};
+use crate::host::{data_directory, handover, preflight, previous_binary, runtime, standard_node, watchdog};
 use crate::operations::down::{self, REMOVED};
 use crate::operations::options::ComponentOptions;
 use crate::operations::up::{launch, plan};
@@ -86,9 +87,13 @@ impl Process<'_> {
             .for_each(|line| self.progress.step(line));
         let layout = self.layout;
         let was_requested = requested.is_some();
+        let has_external_runtime = runtime::is_external(layout, config)
+            || requested
+                .as_ref()
+                .is_some_and(|state| state.external_runtime().is_some());
         let Some(known) = data_directory::load_state(layout)? else {
             let attempt = Attempt::begin(layout);
-            let checked = preflight::machine().and_then(|()| data_directory::check_new(layout));
+            let checked = preflight::machine(has_external_runtime).and_then(|()| data_directory::check_new(layout));
             let state = checked.and_then(|()| match (requested, config) {
                 (Some(state), _) => Ok(state),
                 (None, Some(config)) => plan::state(None, config, true),
@@ -114,7 +119,7 @@ impl Process<'_> {
         previous_binary::notice(layout)
             .iter()
             .for_each(|line| self.progress.step(line));
-        match preflight::machine() {
+        match preflight::machine(has_external_runtime) {
             Err(error) if !handover::can_roll_back() => self.progress.step(&error.to_string()),
             checked => checked?,
         }
@@ -134,6 +139,9 @@ impl Process<'_> {
         let keeps_trying = !is_first && !handover::can_roll_back();
         progress.step("preparing the node: keys, cgroup, network, containerd");
         survey::check_files(layout, &state)?;
+        if is_first {
+            state.external_runtime().map_or(Ok(()), runtime::check_external)?;
+        }
         if state.is_master() && !crate::state::control_plane::is_changing(layout)? {
             store::check(layout)?;
         }
@@ -142,7 +150,7 @@ impl Process<'_> {
         }
         state.follow_addresses();
         crate::host::proxies::put_in_force(&state);
-        let (settings, notes) = plan::settings(layout, &state)?;
+        let (mut settings, notes) = plan::settings(layout, &state)?;
         notes.iter().for_each(|line| progress.step(line));
         // The working directory could keep a file system from being unmounted.
         std::env::set_current_dir("/").context(|| "change to /")?;
@@ -159,6 +167,11 @@ impl Process<'_> {
         // This comes before containerd starts, which inherits the score and gives no container a lower one.
         keelson_process::memory::set_oom_score(OOM_SCORE);
         self.tolerate(keeps_trying, machine::prepare(layout, &state))?;
+        for obstacle in standard_node::obstacles(layout) {
+            progress.step(&obstacle.message);
+        }
+        // Only now is it known which standard places containerd may use.
+        settings.containerd = Setup::load(layout, &state)?;
         for advice in crate::host::network::firewall_advice(layout, &state) {
             advice.lines().for_each(|line| progress.step(line));
         }

@@ -42,12 +42,36 @@ pub fn mounted() -> Vec<Hierarchy> {
     found
 }
 
+/// Fails if the kernel was started without the memory controller, as Raspberry Pi OS is.
+pub fn check_memory_controller() -> Result<()> {
+    let controllers = fs::read_to_string(Path::new(ROOT).join("cgroup.controllers"));
+    let is_memory = |controller: &str| controller == "memory";
+    let is_available = match controllers {
+        Ok(controllers) => controllers.split_whitespace().any(is_memory),
+        Err(_) => mounted()
+            .iter()
+            .any(|hierarchy| hierarchy.options.split(',').any(is_memory)),
+    };
+    if is_available {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "the memory cgroup is off, so memory limits would not hold: add `cgroup_memory=1 cgroup_enable=memory` to the \
+         kernel's command line (/boot/firmware/cmdline.txt on a Raspberry Pi), and reboot",
+    ))
+}
+
 /// Returns the directory of `/parent` in each hierarchy.
 fn directories(parent: &str) -> Vec<PathBuf> {
     mounted()
         .iter()
         .map(|hierarchy| hierarchy.path.join(parent.trim_start_matches('/')))
         .collect()
+}
+
+/// Returns whether `/parent` exists in any hierarchy.
+pub fn exists(parent: &str) -> bool {
+    directories(parent).iter().any(|directory| directory.exists())
 }
 
 /// Creates `/parent` in every hierarchy.
@@ -160,6 +184,9 @@ pub fn processes_in(directories: &[PathBuf]) -> Vec<i32> {
 /// Gives `/parent` the CPU weight of the `kubepods` in it. Upstream's `kubepods` is at the top, beside the machine's
 /// services, and it is there that the weight counts.
 pub fn weigh_like_pods(parent: &str) -> Result<()> {
+    if parent == "/" {
+        return Ok(());
+    }
     for folder in directories(parent) {
         for name in ["cpu.weight", "cpu.shares"] {
             if let Ok(weight) = fs::read_to_string(folder.join("kubepods").join(name)) {

@@ -1,5 +1,6 @@
 //! The sysctls that routing to pods needs and those that upstream sets, with their earlier values for `down`.
 
+use crate::state::State;
 use crate::state::layout::Layout;
 use ipnet::IpNet;
 use keelson_stdx::atomic::write_private;
@@ -12,6 +13,12 @@ use std::path::PathBuf;
 const IPV6: &str = "/proc/sys/net/ipv6/conf";
 /// Lets a node port or host port on 127.0.0.1 be translated. The proxy drops packets from outside that abuse it.
 const ROUTE_LOCALNET: &str = "/proc/sys/net/ipv4/conf/all/route_localnet";
+
+/// These make packets that cross a bridge pass the rules of Services. They exist while `br_netfilter` is loaded.
+const BRIDGE_FILTERS: [&str; 2] = [
+    "/proc/sys/net/bridge/bridge-nf-call-iptables",
+    "/proc/sys/net/bridge/bridge-nf-call-ip6tables",
+];
 
 /// What upstream's kubelet sets for the whole machine, below `/proc/sys`.
 const OF_THE_KUBELET: [(&str, u64); 4] = [
@@ -88,9 +95,22 @@ fn save(layout: &Layout, mut values: Saved) -> Result<()> {
     )
 }
 
+/// Loads the module without which Flannel does not start, and pods on one bridge cannot reach each other by a Service.
+pub fn load_bridge_filter() {
+    if !fs::exists(BRIDGE_FILTERS[0]).unwrap_or(false)
+        && let Err(error) = keelson_process::tool("modprobe", &["br_netfilter"])
+    {
+        tracing::warn!(%error, "load br_netfilter, which a CNI plugin with a bridge needs");
+    }
+}
+
 /// Saves the present values, then changes them.
-pub fn set(layout: &Layout, ranges: &[IpNet]) -> Result<()> {
-    let mut settings = forwarding(ranges)?;
+pub fn set(layout: &Layout, state: &State) -> Result<()> {
+    let mut settings = forwarding(&state.cluster.pod_cidrs)?;
+    if !state.cluster.has_own_cni() {
+        let switches = BRIDGE_FILTERS.iter().filter(|path| fs::exists(path).unwrap_or(false));
+        settings.extend(switches.map(|path| ((*path).to_owned(), "1")));
+    }
     settings.push((ROUTE_LOCALNET.to_owned(), "1"));
     let mut before = Saved::new();
     for (path, wanted) in &settings {

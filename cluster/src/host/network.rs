@@ -1,14 +1,15 @@
 //! The cluster's own link and what the kernel must allow for pods to be routed.
 
-use super::{kernel_settings, packages};
-use crate::state::State;
+use super::standard_node::{self, cni_plugins};
+use super::{kernel_settings, packages, preflight};
 use crate::state::layout::Layout;
+use crate::state::{Part, State};
 use keelson_pod_network::{Peer, cni, firewall, links, wireguard};
 use keelson_process::{machine, tool};
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const CNI_RESULTS: &str = "/var/lib/cni/results";
@@ -122,35 +123,54 @@ pub fn remove(layout: &Layout) -> Result<()> {
     kernel_settings::restore(layout)
 }
 
-/// Deletes the links of sandboxes that containerd left half made. The kernel would do so too, but only some time after
-/// their namespaces are unmounted.
-pub fn remove_pod_links(layout: &Layout) {
-    let namespaces = layout.containerd_state().join("io.containerd.grpc.v1.cri/netns");
-    for namespace in std::fs::read_dir(namespaces).into_iter().flatten().flatten() {
-        let enter = format!("--net={}", namespace.path().display());
+/// Removes the network namespaces that containerd has left, with their links. The kernel would delete the links too, but
+/// only some time later.
+pub fn remove_pod_namespaces(namespaces: &[PathBuf]) -> Result<()> {
+    for namespace in namespaces.iter().filter(|namespace| namespace.exists()) {
+        let enter = format!("--net={}", namespace.display());
         if let Err(error) = tool("nsenter", &[&enter, "ip", "link", "delete", "eth0"]) {
             tracing::debug!(%error, "a sandbox had no link yet");
         }
+        // This also unmounts the copies in other mount namespaces, which would keep the network namespace alive.
+        if let Err(error) = rustix::mount::unmount(namespace, rustix::mount::UnmountFlags::DETACH) {
+            tracing::debug!(%error, "a sandbox had no namespace yet");
+        }
+        crate::state::data::delete::scratch(namespace)?;
     }
+    Ok(())
 }
 
-/// Writes the CNI configuration for the cluster's containerd.
+/// Writes the CNI configuration for the cluster's runtime.
 pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
     if !state.cluster.has_own_cni() {
-        return packages::provide_cni_plugins(packages::FOREIGN_CNI_DIR.as_ref());
+        return cni_plugins::copy(cni_plugins::DIRECTORY.as_ref(), cni_plugins::Selection::All);
     }
     let own = Peer {
         addresses: state.node_ips.clone(),
         ranges: state.node_cidrs.clone(),
         ..Peer::default()
     };
-    write_cni_file(
-        &layout.cni_conf(),
+    let mut configuration = cni_configuration(
         &layout.nft_table(),
         &own,
         &layout.cni_state(),
         state.cluster.has_wireguard(),
-    )
+    )?;
+    let is_installed =
+        |plugin: &str| packages::cni_dir().is_some_and(|directory| Path::new(directory).join(plugin).exists());
+    // The built-in proxy implements host ports itself.
+    if !state.cluster.is_enabled(Part::Proxy) && is_installed("portmap") && preflight::find("iptables").is_some() {
+        cni::chain(&mut configuration, "portmap", "portMappings");
+    }
+    if is_installed("bandwidth") {
+        cni::chain(&mut configuration, "bandwidth", "bandwidth");
+    }
+    // A containerd that was started before the cluster had the standard directory still reads this file.
+    write_private(
+        &layout.cni_conf().join(CNI_FILE),
+        format!("{configuration:#}").as_bytes(),
+    )?;
+    standard_node::cni::update(layout, &configuration)
 }
 
 /// Removes the results of CNI plugins that a power cut has left incomplete. containerd caches them without a sync, and can
@@ -171,14 +191,18 @@ pub fn drop_torn_results(layout: &Layout) -> Result<()> {
 }
 
 /// Writes the configuration of the network `name` on the node `own` into `folder`.
-pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path, has_wireguard: bool) -> Result<()> {
+pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path) -> Result<()> {
+    let configuration = cni_configuration(name, own, address_store, false)?;
+    write_private(&folder.join(CNI_FILE), format!("{configuration:#}").as_bytes())
+}
+
+fn cni_configuration(name: &str, own: &Peer, address_store: &Path, has_wireguard: bool) -> Result<serde_json::Value> {
     let ip = own
         .tunnel_end()
         .ok_or_else(|| Failure::new("the node has no address"))?;
     let mtu = if has_wireguard { wireguard::mtu } else { cni::mtu };
     let mtu = mtu(ip, &own.ranges).context(|| format!("read the MTU of the link with {ip}"))?;
-    let configuration = cni::configuration(name, &own.ranges, mtu, address_store);
-    write_private(&folder.join(CNI_FILE), format!("{configuration:#}").as_bytes())
+    Ok(cni::configuration(name, &own.ranges, mtu, address_store))
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! The programs that a machine needs, where distributions put them, and what they call their packages.
 
 use super::preflight::{find, is_static};
-use crate::state::data;
-use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_stdx::failure::{Failure, Result};
 use std::path::Path;
 
 const CNI: &str = "containernetworking-plugins";
@@ -21,8 +20,8 @@ const PROGRAMS: [(&str, [&str; 2]); 8] = [
 const ID_MAPPING: [&str; 2] = ["uidmap", "shadow-utils"];
 const MANAGERS: [&str; 2] = ["apt-get", "dnf"];
 const CNI_PLUGINS: [&str; 3] = ["ptp", "host-local", "loopback"];
-/// Where other CNIs install their plugins.
-pub const FOREIGN_CNI_DIR: &str = "/opt/cni/bin";
+/// The programs that a machine needs if its container runtime is not Keelson's.
+const FOR_EXTERNAL_RUNTIME: [&str; 2] = ["nft", "ip"];
 
 fn manager() -> Option<usize> {
     MANAGERS.iter().position(|program| find(program).is_some())
@@ -31,25 +30,13 @@ fn manager() -> Option<usize> {
 /// The directory of the standard CNI plugins.
 pub fn cni_dir() -> Option<&'static str> {
     let has_plugins = |dir: &&str| CNI_PLUGINS.iter().all(|plugin| Path::new(dir).join(plugin).is_file());
-    ["/usr/lib/cni", "/usr/libexec/cni", FOREIGN_CNI_DIR]
-        .into_iter()
-        .find(has_plugins)
-}
-
-/// Copies the standard plugins that other CNIs call, and do not bring, to `directory`.
-pub fn provide_cni_plugins(directory: &Path) -> Result<()> {
-    let is_needed = |name| CNI_PLUGINS.contains(&name) || ["bridge", "portmap", "bandwidth"].contains(&name);
-    let all = cni_dir().map(|dir| data::entries(dir.as_ref())).unwrap_or_default();
-    for from in all.iter().filter(|path| is_needed(data::name(path))) {
-        let to = directory.join(data::name(from));
-        if to.symlink_metadata().is_err() {
-            let content = std::fs::create_dir_all(directory).and_then(|()| std::fs::read(from));
-            content
-                .and_then(|content| keelson_stdx::atomic::write(&to, &content, 0o755))
-                .context(|| format!("write {}", to.display()))?;
-        }
-    }
-    Ok(())
+    [
+        "/usr/lib/cni",
+        "/usr/libexec/cni",
+        super::standard_node::cni_plugins::DIRECTORY,
+    ]
+    .into_iter()
+    .find(has_plugins)
 }
 
 fn packages(is_wanted: impl Fn(&str) -> bool) -> Vec<&'static str> {
@@ -83,6 +70,13 @@ pub fn lack(program: &str) -> Failure {
 /// Fails with the command that installs what is missing.
 pub fn check() -> Result<()> {
     require_none(&missing())
+}
+
+/// Like [`check`], for a machine with an external container runtime.
+pub fn check_beside_external_runtime() -> Result<()> {
+    let mut missing = packages(|program| FOR_EXTERNAL_RUNTIME.contains(&program) && find(program).is_none());
+    missing.extend(cni_dir().is_none().then_some(CNI));
+    require_none(&missing)
 }
 
 /// Like [`check`], for a cluster without root.

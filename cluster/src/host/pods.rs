@@ -1,6 +1,6 @@
 //! Ends all pods of the machine, for `down` and at a shutdown.
 
-use crate::host::{cgroups, containerd};
+use crate::host::{cgroups, containerd, runtime, standard_node};
 use crate::state::layout::Layout;
 use keelson_kubelet::{StopAll, StopProgress};
 use keelson_stdx::failure::{Context, Result};
@@ -33,7 +33,7 @@ pub async fn stop_all(
             }
         });
     };
-    let socket = layout.containerd_socket();
+    let socket = runtime::stored_socket(layout);
     let options = StopAll {
         endpoint: &socket.to_string_lossy(),
         node_ip,
@@ -46,7 +46,7 @@ pub async fn stop_all(
 /// Without a containerd: sends SIGTERM to the first process of each container, and waits for at most `grace`.
 pub fn terminate(layout: &Layout, grace: Duration) {
     let (shims, began) = (containerd::shims(layout), Instant::now());
-    let processes = || cgroups::processes(&layout.cgroup_parent());
+    let processes = || cgroups::processes(&standard_node::cgroup::of_all_pods(layout));
     let first = processes()
         .into_iter()
         .filter(|pid| parent(*pid).is_some_and(|of| shims.contains(&of)));

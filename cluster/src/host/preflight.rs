@@ -53,8 +53,14 @@ pub fn find(program: &str) -> Option<PathBuf> {
 }
 
 /// The programs and the kernel's features that a cluster needs.
-pub fn machine() -> Result<()> {
-    super::packages::check().and_then(|()| kernel())
+pub fn machine(has_external_runtime: bool) -> Result<()> {
+    if has_external_runtime {
+        super::packages::check_beside_external_runtime()?;
+    } else {
+        super::packages::check()?;
+    }
+    kernel()?;
+    super::cgroups::check_memory_controller()
 }
 
 /// Whether a file is a 64-bit ELF program that asks for no interpreter (elf(5)).

@@ -35,7 +35,7 @@ pub fn unit(program: &Path, layout: &Layout) -> String {
         "[Unit]
 Description=Keelson cluster {name}
 Wants=network-online.target
-After=network-online.target time-set.target remote-fs.target
+After=network-online.target time-set.target remote-fs.target containerd.service crio.service
 RequiresMountsFor={data}/store {data}/volumes {data}/containerd {data}/kubelet
 StartLimitIntervalSec=0
 

@@ -4,7 +4,9 @@
 use crate::host::api::block_on;
 use crate::host::kubeconfig::targets;
 use crate::host::start_request::PROCESS_TIMEOUT;
-use crate::host::{cgroups, containerd, control, lock, network, pods, requests, standard_paths, systemd, watchdog};
+use crate::host::{
+    cgroups, containerd, control, lock, network, pods, requests, runtime, standard_node, systemd, watchdog,
+};
 use crate::state::State;
 use crate::state::data::delete::{self, Asked};
 use crate::state::data::{self, mounts};
@@ -69,7 +71,13 @@ pub fn end_process(layout: &Layout) -> Result<()> {
 
 /// Ends the pods. The kubelet must not be running. [`teardown`] kills whatever is left.
 pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
-    if containerd::running(layout).is_none() && containerd::shims(layout).is_empty() {
+    let external_runtime = state.and_then(State::external_runtime);
+    let may_have_pods = match external_runtime {
+        // Without the standard paths no kubelet of this cluster has run, so the runtime's pods are another's.
+        Some(_) => standard_node::is_standard(layout),
+        None => containerd::running(layout).is_some() || !containerd::shims(layout).is_empty(),
+    };
+    if !may_have_pods {
         return;
     }
     let (time_max, blind_grace) = match pace {
@@ -86,7 +94,8 @@ pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
     );
     let node_ip = state.map_or(Ipv4Addr::LOCALHOST.into(), State::node_ip);
     // Shims outlive a killed containerd, and only a containerd can run hooks in them.
-    let stopped = containerd::ensure_running(layout)
+    let stopped = external_runtime
+        .map_or_else(|| containerd::ensure_running(layout), runtime::check_external)
         .and_then(|()| block_on(pods::stop_all(layout, node_ip, time_max, &|line| println!("  {line}"))));
     if let Err(error) = stopped {
         eprintln!("keelson: {error}");
@@ -98,6 +107,8 @@ pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
 /// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure. The caller
 /// holds the lock of the cluster's process.
 pub fn teardown(layout: &Layout) -> Result<()> {
+    let pods_cgroup = standard_node::cgroup::of_all_pods(layout);
+    let namespaces = standard_node::network_namespaces::of_cluster(layout, &cgroups::processes(&pods_cgroup));
     let daemon = containerd::running(layout);
     if daemon.is_some()
         && let Err(error) = containerd::remove_all(layout)
@@ -109,16 +120,16 @@ pub fn teardown(layout: &Layout) -> Result<()> {
         // Kill the CNI plugins that are still running. Usually there are none, and the call fails.
         let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
     }
-    network::remove_pod_links(layout);
-    for pid in cgroups::processes(&layout.cgroup_parent()) {
+    network::remove_pod_namespaces(&namespaces)?;
+    for pid in cgroups::processes(&pods_cgroup) {
         containerd::end(pid, Duration::ZERO)?;
     }
-    standard_paths::unmount(layout)?;
+    cgroups::remove(&pods_cgroup)?;
+    standard_node::release(layout)?;
     mounts::unmount_own(layout)?;
     data::entries(&layout.container_logs())
         .iter()
         .try_for_each(|link| delete::scratch(link))?;
-    cgroups::remove(&layout.cgroup_parent())?;
     network::remove(layout)?;
     delete::scratch(&layout.run)?;
     delete::if_empty(crate::state::layout::RUN_ROOT.as_ref());

@@ -157,7 +157,7 @@ impl Layout {
     pub fn cni_state(&self) -> PathBuf {
         self.run.join("cni-state")
     }
-    /// cgroup that all pods of the cluster live under, as `/keelson` or `/keelson-<name>`.
+    /// The cluster's private cgroup, `/keelson` or `/keelson-<name>`. It holds the pods unless they are in `/kubepods`.
     pub fn cgroup_parent(&self) -> String {
         format!("/{}", self.kernel_name())
     }
@@ -199,10 +199,7 @@ impl Layout {
             self.data.clone(),
             self.pki(),
             self.data.join("log"),
-            self.kubelet(),
-            self.pod_logs(),
             self.manifests(),
-            self.container_logs(),
             self.volumes(),
             self.cni_conf(),
             self.cni_state(),
@@ -210,19 +207,28 @@ impl Layout {
         for d in dirs {
             private_dir(&d)?;
         }
+        // These have upstream's modes, since log collectors read them at the standard paths as members of group 0.
+        directory_with_mode(&self.kubelet(), 0o750)?;
+        directory_with_mode(&self.pod_logs(), 0o750)?;
+        directory_with_mode(&self.container_logs(), 0o755)?;
         Ok(())
     }
 }
 
 /// A folder of mode 0700, made where missing.
 pub fn private_dir(path: &Path) -> Result<()> {
+    directory_with_mode(path, 0o700)
+}
+
+/// Creates a directory unless it exists, and gives it `mode`. Missing parents are readable by root alone.
+fn directory_with_mode(path: &Path, mode: u32) -> Result<()> {
     let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
     created.map_err(|error| Failure::of_file(format!("create folder {}", path.display()), &error))?;
     // A disk that is read-only, or a share that does not trust root, may refuse even a mode that it has.
-    if path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o700) {
+    if path.metadata().is_ok_and(|found| found.mode() & 0o777 == mode) {
         return Ok(());
     }
-    let changed = fs::set_permissions(path, fs::Permissions::from_mode(0o700));
+    let changed = fs::set_permissions(path, fs::Permissions::from_mode(mode));
     changed.map_err(|error| Failure::of_file(format!("set mode of {}", path.display()), &error))
 }
 

@@ -207,6 +207,11 @@ impl State {
         self.node.snapshotter.as_deref().unwrap_or("overlayfs")
     }
 
+    /// Returns the socket of the container runtime, if Keelson does not run its own containerd.
+    pub fn external_runtime(&self) -> Option<&std::path::Path> {
+        self.node.container_runtime_endpoint.as_deref()
+    }
+
     /// What the node is when its start has ended.
     pub fn outcome(&self) -> &'static str {
         if self.cluster.has_own_cni() {

@@ -105,7 +105,7 @@ fn traces() -> Traces {
             .collect(),
         cgroups: cgroup_roots
             .flat_map(|r| names(&r.to_string_lossy()))
-            .filter(|n| n.contains("keelson"))
+            .filter(|n| n.contains("keelson") || n == "kubepods")
             .collect(),
         rules: run("nft", &["-s", "list", "ruleset"]),
         routes: run("ip", &["route", "list", "table", "all"]),

@@ -119,7 +119,7 @@ fn visit_and_resolve_during(visitor: &Machine, node: &Machine, change: impl FnOn
     let visit = || ingress::get(node.ip.into());
     visitor.in_network(|| eventually("a response through the ingress", WAIT, visit));
     let name_server = node.sh("kubectl -n kube-system get service kube-dns -o jsonpath={.spec.clusterIP}");
-    let namespace = node.sh(&format!("echo {RUN}/containerd/*.cri/netns/*"));
+    let namespace = node.sh("echo /run/netns/*");
     let pod_network = std::fs::File::open(node.path(namespace.trim())).unwrap();
     let has_changed = AtomicBool::new(false);
     std::thread::scope(|scope| {

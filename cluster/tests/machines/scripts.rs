@@ -45,6 +45,15 @@ pub fn cases() -> Vec<Case> {
         alone("operator: another CNI and another proxy", || {
             run("operator/run", &["cni"])
         }),
+        alone("add-ons: a node has what they assume", || {
+            run("operator/run", &["standard-node"])
+        }),
+        alone("add-ons: a whole node beside a stock one", || {
+            run("operator/run", &["beside-stock"])
+        }),
+        alone("add-ons: a runtime that Keelson does not manage", || {
+            run("operator/run", &["external-runtime"])
+        }),
         alone("setup: missing and old tools are downloaded and verified", || {
             run("operator/run", &["downloads"])
         }),

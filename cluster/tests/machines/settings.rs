@@ -107,8 +107,8 @@ fn address() {
     let reaches_service = || {
         master.sh_eventually("curl -ksm 2 https://10.96.0.1/readyz; kubectl exec db-master-0 -- nslookup kubernetes.default.svc.cluster.local")
     };
-    master.sh("sysctl -w net.ipv4.ip_forward=0; ip link delete keelson0; rm /run/keelson/keelson/cni/*");
-    master.sh_eventually("grep -x 1 /proc/sys/net/ipv4/ip_forward; ls /run/keelson/keelson/cni/*.conflist");
+    master.sh("sysctl -w net.ipv4.ip_forward=0; ip link delete keelson0; rm /etc/cni/net.d/*");
+    master.sh_eventually("grep -x 1 /proc/sys/net/ipv4/ip_forward; ls /etc/cni/net.d/*.conflist");
     reaches_service();
 
     master.sh("ip address flush dev private");

@@ -5,6 +5,7 @@ on one <<'END'
 printf '%s\n' 'token: shared' 'flannel-backend: none' 'disable-kube-proxy: true' 'disable: [local-storage, metrics-server]' >/etc/keelson/config.yaml
 refuses disable-network-policy keelson up
 echo 'disable-network-policy: true' >>/etc/keelson/config.yaml
+sysctl net.bridge.bridge-nf-call-iptables=0
 keelson up
 prints NotReady kubectl get node one
 prints 'No resources' kubectl get storageclasses
@@ -44,9 +45,19 @@ FILE
 kubectl wait --for=condition=Ready nodes --all --timeout=2m
 pod web '"nodeName": "one"'
 pod client '"nodeName": "two"'
-prints 10.244.12.2 kubectl get pod client -o wide
+prints 10.244.12. kubectl get pod client -o wide
 kubectl expose pod web --port 8080
 eventually prints 'hello from web' kubectl exec client -- timeout 3 wget -qO- http://web.default.svc.cluster.local:8080
+# The CNI's policies can select these pods, and each client reaches the one on its own node.
+kubectl -n kube-system rollout status daemonset keelson-dns --timeout=2m
+eventually prints 'No resources' kubectl -n kube-system get endpointslices -l endpointslice.kubernetes.io/managed-by=keelson
+dns_pod() { kubectl -n kube-system get pods -l k8s-app=kube-dns --field-selector spec.nodeName=two -o "jsonpath={.items[0].$1}"; }
+resolves() { prints 10.96.0.1 kubectl exec client -- nslookup -type=a kubernetes.default.svc.cluster.local "$@"; }
+resolves "$(dns_pod status.podIP)"
+prints coredns_dns_requests_total kubectl exec client -- wget -qO- "http://$(dns_pod status.podIP):9153/metrics"
+kubectl -n kube-system delete pods -l k8s-app=kube-dns
+eventually resolves
+prints 1 sysctl -n net.bridge.bridge-nf-call-iptables
 keelson status
 refuses 'cannot change' keelson up --flannel-backend vxlan
 END

@@ -51,6 +51,26 @@ impl CgroupDriver {
         }
     }
 
+    /// Like [`CgroupDriver::of_runtime`], and reads the configuration of a containerd that does not say.
+    pub async fn detect(endpoint: &str) -> Result<Self> {
+        if let Some(driver) = Self::of_runtime(endpoint).await? {
+            return Ok(driver);
+        }
+        let configuration = Cri::new(endpoint, Default::default())?.configuration().await?;
+        Ok(Self::of_containerd_configuration(&configuration))
+    }
+
+    fn of_containerd_configuration(json: &str) -> Self {
+        let configuration: serde_json::Value = serde_json::from_str(json).unwrap_or_default();
+        let containerd = &configuration["containerd"];
+        let default_runtime = containerd["defaultRuntimeName"].as_str().unwrap_or_default();
+        if containerd["runtimes"][default_runtime]["options"]["SystemdCgroup"] == true {
+            Self::Systemd
+        } else {
+            Self::Cgroupfs
+        }
+    }
+
     /// The folder, relative to a hierarchy, of the cgroup with these names from the root down. Empty names are left out.
     pub(super) fn folder<'a>(self, names: impl Iterator<Item = &'a str>) -> String {
         let mut above = String::new();
@@ -81,6 +101,19 @@ impl CgroupDriver {
 #[cfg(test)]
 mod tests {
     use super::CgroupDriver::{Cgroupfs, Systemd};
+
+    #[test]
+    fn the_default_runtime_of_an_old_containerd_decides() {
+        for (default, expected) in [("runc", Systemd), ("crun", Cgroupfs)] {
+            let runtimes = serde_json::json!({"runc": {"options": {"SystemdCgroup": true}}, "crun": {"options": null}});
+            let configuration =
+                serde_json::json!({"containerd": {"defaultRuntimeName": default, "runtimes": runtimes}});
+            assert_eq!(
+                super::CgroupDriver::of_containerd_configuration(&configuration.to_string()),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn names() {

@@ -164,6 +164,16 @@ impl Cri {
             .status
             .ok_or_else(|| tonic::Status::not_found("sandbox without a status").into())
     }
+    /// Returns what the runtime knows of a sandbox, in its own JSON.
+    pub async fn sandbox_details(&self, id: &str) -> Result<String> {
+        let request = pb::PodSandboxStatusRequest {
+            pod_sandbox_id: id.to_owned(),
+            verbose: true,
+        };
+        let mut response: pb::PodSandboxStatusResponse =
+            call!(self.runtime, pod_sandbox_status, CALL_TIMEOUT, request)?;
+        Ok(response.info.remove("info").unwrap_or_default())
+    }
     /// All sandboxes, or those of one pod.
     pub async fn list_sandboxes(&self, pod_uid: Option<&str>) -> Result<Vec<pb::PodSandbox>> {
         let m = pb::ListPodSandboxRequest {

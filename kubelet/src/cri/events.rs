@@ -134,13 +134,24 @@ async fn subscribe(cri: Cri) -> BoxStream<'static, Word> {
         Err(e) => return lost(&e),
     }
     match cri.container_events().await {
-        Ok(stream) => told(stream, |e: pb::ContainerEventResponse| Some(e.container_id)),
-        Err(crate::Error::Cri(s)) if s.code() == tonic::Code::Unimplemented => {
-            tracing::info!("the container runtime has no event stream: relisting every second");
-            only(Word::Silent)
-        }
+        Ok(mut stream) => match stream.message().await {
+            Ok(Some(first)) => only(Word::Changed(first.container_id))
+                .chain(told(stream, |event: pb::ContainerEventResponse| {
+                    Some(event.container_id)
+                }))
+                .boxed(),
+            // CRI-O ends the stream at once and without an error, unless `enable_pod_events` is set.
+            Ok(None) => without_stream(),
+            Err(error) => lost(&error),
+        },
+        Err(crate::Error::Cri(s)) if s.code() == tonic::Code::Unimplemented => without_stream(),
         Err(e) => lost(&e),
     }
+}
+
+fn without_stream() -> BoxStream<'static, Word> {
+    tracing::debug!("the container runtime has no event stream: relisting every second");
+    only(Word::Silent)
 }
 
 fn only(word: Word) -> BoxStream<'static, Word> {

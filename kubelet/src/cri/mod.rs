@@ -2,9 +2,11 @@
 mod calls;
 pub mod events;
 pub mod labels;
+mod network_namespace;
 pub mod view;
 
 pub use calls::Cri;
+pub use network_namespace::find_network_namespace;
 pub use view::{ContainerView, PodView, RunState, SandboxView};
 
 use keelson_proto::cri as pb;

@@ -29,6 +29,10 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long the fast retries last.
 const RETRY_FAST_FOR: Duration = Duration::from_secs(20);
 
+/// How long a start waits for the labels of an existing Node to be written.
+const LABEL_WAIT: Duration = Duration::from_secs(2);
+const LABEL_RETRY_MAX: Duration = Duration::from_secs(30);
+
 /// Pauses that are short at first.
 struct Pauses {
     since: Instant,
@@ -63,6 +67,8 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<Option<bool>>, overwritten
     let mut node = register_until_done(&agent, &version).await;
     let lease = tokio::spawn(lease::keep(agent.clone()));
     let _end = tokio_util::task::AbortOnDropHandle::new(lease);
+    let _labelling = (!has_labels(&agent, &node))
+        .then(|| tokio_util::task::AbortOnDropHandle::new(tokio::spawn(label_until_done(agent.clone()))));
     agent.node_event("Normal", "Starting", "Starting kubelet.");
     let mut written: Option<(NodeStatus, Instant)> = None;
     let pauses = Pauses::new();
@@ -176,6 +182,24 @@ pub fn labels(agent: &Agent) -> BTreeMap<String, String> {
     labels
 }
 
+fn has_labels(agent: &Agent, node: &Node) -> bool {
+    let found = |key: &String| node.metadata.labels.as_ref()?.get(key);
+    labels(agent).iter().all(|(key, value)| found(key) == Some(value))
+}
+
+async fn label_until_done(agent: Arc<Agent>) {
+    let patch = Patch::Strategic(json!({"metadata": {"labels": labels(&agent)}}));
+    let nodes = Api::<Node>::all(agent.client.clone());
+    let mut backoff = keelson_stdx::Backoff::new(RETRY_MAX, LABEL_RETRY_MAX);
+    while let Err(error) = nodes
+        .patch(&agent.options.node_name, &PatchParams::default(), &patch)
+        .await
+    {
+        tracing::warn!(%error, "label the Node; retrying");
+        tokio::time::sleep(backoff.next_pause()).await;
+    }
+}
+
 async fn register(agent: &Agent, version: &str) -> Result<Node> {
     let api = Api::<Node>::all(agent.client.clone());
     let options = &agent.options;
@@ -186,18 +210,21 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
     let pod_cidrs = options.pod_cidrs();
     if let Some(node) = api.get_opt(&options.node_name).await? {
         // Someone's own labels and taints stay.
-        let has = |k: &String, v: &String| node.metadata.labels.as_ref().and_then(|l| l.get(k)) == Some(v);
-        let labels = labels(agent);
         let cidr = node.spec.as_ref().and_then(|s| s.pod_cidr.clone()).unwrap_or_default();
-        if labels.iter().all(|(k, v)| has(k, v)) && (!cidr.is_empty() || options.pod_cidr.is_empty()) {
+        let lacks_ranges = cidr.is_empty() && !options.pod_cidr.is_empty();
+        if has_labels(agent, &node) && !lacks_ranges {
             return Ok(node);
         }
-        let mut patch = json!({"metadata": {"labels": labels, "annotations": annotations}});
-        if cidr.is_empty() && !options.pod_cidr.is_empty() {
-            patch["spec"] = json!({"podCIDR": pod_cidrs.first(), "podCIDRs": pod_cidrs});
-        }
+        let mut patch = json!({"metadata": {"labels": labels(agent), "annotations": annotations}});
         let params = PatchParams::default();
-        return Ok(api.patch(&options.node_name, &params, &Patch::Strategic(patch)).await?);
+        if lacks_ranges {
+            patch["spec"] = json!({"podCIDR": pod_cidrs.first(), "podCIDRs": pod_cidrs});
+            return Ok(api.patch(&options.node_name, &params, &Patch::Strategic(patch)).await?);
+        }
+        // A webhook that is down can refuse the labels, and its pod may need this node. So they can wait.
+        let patch = Patch::Strategic(patch);
+        let patched = tokio::time::timeout(LABEL_WAIT, api.patch(&options.node_name, &params, &patch)).await;
+        return Ok(patched.ok().and_then(std::result::Result::ok).unwrap_or(node));
     }
     let settings = &options.registration;
     if !settings.create {

@@ -35,6 +35,20 @@ async fn a_death_that_nobody_told() {
 }
 
 #[tokio::test]
+async fn a_runtime_that_ends_its_event_stream_at_once_is_asked_for_lists_instead() {
+    let mut node = Node::start().await;
+    node.state().name = "cri-o";
+    node.restart().await;
+    node.run("p", json!({}));
+    let first = node.runtime.running("c").await;
+    let runs = |pod: &Value| when(container(pod, "c")["state"]["running"].is_object());
+    node.api.until(&path("p"), runs).await;
+    node.runtime.exit("c", 1);
+    assert_ne!(node.runtime.running("c").await, first);
+    assert_eq!(node.state().count("GetContainerEvents", ""), 1);
+}
+
+#[tokio::test]
 async fn a_probe_that_cannot_run_says_nothing() {
     let node = Node::start().await;
     let broken = Arc::new(AtomicUsize::new(1));

@@ -23,7 +23,7 @@ mod tests;
 mod upstream;
 
 pub use corefile::default_corefile;
-pub use options::Options;
+pub use options::{Options, Sockets};
 
 use answer::Resolver;
 use futures::future::{BoxFuture, join, join_all};
@@ -72,11 +72,12 @@ async fn serve(options: Options, client: Client, stop: CancellationToken) -> Res
         config: Default::default(),
         metrics,
     });
+    let further = server::serve_further(options.further_sockets.clone(), &resolver, &stop);
     let reloader = Reloader::start(options, client, maps, resolver.clone()).await?;
     let servers = sockets
         .into_iter()
         .map(|(udp, tcp)| server::serve(udp, tcp, &resolver, &stop));
-    tokio::join!(join_all(servers), stop.run_until_cancelled(reloader.follow()));
+    tokio::join!(join_all(servers), further, stop.run_until_cancelled(reloader.follow()));
     Ok(())
 }
 

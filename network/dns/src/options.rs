@@ -1,5 +1,14 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The two non-blocking sockets of one address.
+#[derive(Debug)]
+pub struct Sockets {
+    pub udp: std::net::UdpSocket,
+    pub tcp: std::net::TcpListener,
+}
 
 /// How the DNS server runs.
 #[derive(Clone, Debug)]
@@ -10,6 +19,8 @@ pub struct Options {
     pub bind_udp: fn(SocketAddr) -> std::io::Result<std::net::UdpSocket>,
     /// The same for TCP.
     pub bind_tcp: fn(SocketAddr) -> std::io::Result<std::net::TcpListener>,
+    /// Sockets beside those of `listen`, which may be replaced at any time. They can be in another network namespace.
+    pub further_sockets: Option<watch::Receiver<Option<Arc<Sockets>>>>,
     /// The source of this server's events.
     pub node_name: String,
     /// The file that keeps the last good configuration through a restart.

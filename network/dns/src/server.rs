@@ -1,13 +1,14 @@
 //! Sockets: UDP and TCP on one address.
 
-use crate::Options;
 use crate::answer::Resolver;
+use crate::{Options, Sockets};
 use keelson_net::{Connection, Connections};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -54,6 +55,34 @@ pub async fn serve(udp: UdpSocket, tcp: TcpListener, resolver: &Arc<Resolver>, s
     };
     if tokio::time::timeout(DRAIN, drain).await.is_err() {
         queries.shutdown().await;
+    }
+}
+
+/// Serves on whichever sockets `sockets` holds, until `stop`.
+pub async fn serve_further(
+    sockets: Option<watch::Receiver<Option<Arc<Sockets>>>>,
+    resolver: &Arc<Resolver>,
+    stop: &CancellationToken,
+) {
+    let Some(mut sockets) = sockets else { return };
+    let adopt = |sockets: Arc<Sockets>| -> std::io::Result<_> {
+        let udp = UdpSocket::from_std(sockets.udp.try_clone()?)?;
+        Ok((udp, TcpListener::from_std(sockets.tcp.try_clone()?)?))
+    };
+    loop {
+        let current = sockets.borrow_and_update().clone().map(adopt);
+        let serving = async {
+            match current {
+                Some(Ok((udp, tcp))) => return serve(udp, tcp, resolver, stop).await,
+                Some(Err(error)) => tracing::error!(%error, "serve DNS on further sockets"),
+                None => {}
+            }
+            stop.cancelled().await;
+        };
+        tokio::select! {
+            () = serving => return,
+            Ok(()) = sockets.changed() => {}
+        }
     }
 }
 

@@ -56,6 +56,13 @@ pub fn configuration(name: &str, ranges: &[IpNet], mtu: u32, state: &Path) -> Va
     })
 }
 
+/// Appends a plugin that acts on the pods for which the runtime passes the arguments of `capability`.
+pub fn chain(configuration: &mut Value, plugin: &str, capability: &str) {
+    if let Some(plugins) = configuration["plugins"].as_array_mut() {
+        plugins.push(json!({"type": plugin, "capabilities": {capability: true}}));
+    }
+}
+
 fn nth(range: &IpNet, n: u8) -> IpAddr {
     match range.network() {
         IpAddr::V4(first) => first.saturating_add(u32::from(n)).into(),

@@ -122,11 +122,20 @@ pub fn of_files(layout: &Layout, state: &State) -> Vec<Check> {
         let message = "containerd's database was damaged and is new: import your images again, then delete";
         findings.push((Level::Warning, format!("{message} {}", folder.display())));
     }
-    vec![
+    let mut checks = vec![
         worst("files", findings, "whole".into()),
         certificates(layout, state),
         disks(layout),
-    ]
+    ];
+    for obstacle in crate::host::standard_node::obstacles(layout) {
+        let level = if obstacle.is_expected {
+            Level::Ok
+        } else {
+            Level::Warning
+        };
+        checks.push(check("paths", level, obstacle.message));
+    }
+    checks
 }
 
 fn certificates(layout: &Layout, state: &State) -> Check {

@@ -130,6 +130,10 @@ fn absent(layout: &Layout, state: &State) -> Report {
         healthy,
         ..ComponentReport::default()
     };
+    let mut components = BTreeMap::new();
+    if state.external_runtime().is_none() {
+        components.insert("containerd".to_owned(), containerd);
+    }
     Report {
         name: layout.name.clone(),
         ready: false,
@@ -140,7 +144,7 @@ fn absent(layout: &Layout, state: &State) -> Report {
         members: Vec::new(),
         store: None,
         pids,
-        components: BTreeMap::from([("containerd".to_owned(), containerd)]),
+        components,
     }
 }
 

@@ -6,6 +6,7 @@ use crate::state::layout::{Layout, private_dir};
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
@@ -22,9 +23,25 @@ pub fn snapshotter(layout: &Layout) -> Option<PathBuf> {
     )
 }
 
+fn metadata_file(layout: &Layout) -> PathBuf {
+    layout.containerd_root().join("io.containerd.metadata.v1.bolt/meta.db")
+}
+
+/// Returns the file names of the network namespaces that containerd has recorded, which it does before a CNI plugin runs.
+/// It searches the bytes of the database, so it works while containerd holds the lock, or when pages are damaged.
+pub fn network_namespace_names(layout: &Layout) -> BTreeSet<String> {
+    let Ok(pattern) = regex::bytes::Regex::new("cni-[0-9a-f-]{36}") else {
+        return BTreeSet::new();
+    };
+    let database = std::fs::read(metadata_file(layout)).unwrap_or_default();
+    pattern
+        .find_iter(&database)
+        .map(|found| String::from_utf8_lossy(found.as_bytes()).into_owned())
+        .collect()
+}
+
 fn files(layout: &Layout) -> Vec<PathBuf> {
-    let own = layout.containerd_root().join("io.containerd.metadata.v1.bolt/meta.db");
-    [own]
+    [metadata_file(layout)]
         .into_iter()
         .chain(snapshotter(layout).map(|dir| dir.join("metadata.db")))
         .collect()

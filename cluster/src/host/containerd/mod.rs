@@ -4,6 +4,7 @@
 pub mod database;
 pub mod registries;
 mod setup;
+mod version_3;
 
 pub use setup::{RUNTIMES, Setup};
 
@@ -306,7 +307,7 @@ pub fn ctr_command(layout: &Layout) -> Command {
     let config = fs::read_to_string(layout.containerd_config()).unwrap_or_default();
     let mut command = Command::new("ctr");
     command
-        .env("CONTAINERD_ADDRESS", layout.containerd_socket())
+        .env("CONTAINERD_ADDRESS", crate::host::runtime::stored_socket(layout))
         .env("CONTAINERD_NAMESPACE", "k8s.io");
     command.envs(setup::snapshotter(&config).map(|name| ("CONTAINERD_SNAPSHOTTER", name)));
     command

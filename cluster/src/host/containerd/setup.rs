@@ -1,10 +1,10 @@
 //! What containerd is started with: the cluster's own configuration, then the machine's settings, the runtimes that it
 //! has, its registries, and last the drop-ins.
 
-use super::PAUSE_IMAGE;
 use super::registries::{self, Registries};
-use crate::host::packages::{self, FOREIGN_CNI_DIR};
-use crate::host::{preflight, proxies};
+use super::{PAUSE_IMAGE, version_3};
+use crate::host::standard_node::{self, cni, cni_plugins};
+use crate::host::{packages, preflight, proxies};
 use crate::state::State;
 use crate::state::config::{self, read_text};
 use crate::state::layout::Layout;
@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-const CRI: &str = "io.containerd.grpc.v1.cri";
+/// The name of the CRI plugin in version 2 of the configuration.
+pub(super) const CRI: &str = "io.containerd.grpc.v1.cri";
 /// What no drop-in may change, with the reason. `~` stands for the CRI plugin.
 const OWNED: [(&str, &str); 7] = [
-    ("/version", "write it in version 2, which every containerd reads"),
+    ("/version", "write it in version 2 or 3"),
     ("/imports", "put those files into containerd.d"),
     ("/root", "use `data-dir`"),
     ("/state", "remove it"),
@@ -123,7 +124,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
         state = layout.containerd_state().display(),
         socket = layout.containerd_socket().display(),
         pause = PAUSE_IMAGE,
-        plugins = packages::cni_dir().unwrap_or(FOREIGN_CNI_DIR),
+        plugins = packages::cni_dir().unwrap_or(cni_plugins::DIRECTORY),
         selinux = if selinux { "\n  enable_selinux = true" } else { "" },
         cni = layout.cni_conf().display(),
         runc = layout.run.join("runc").display(),
@@ -155,6 +156,33 @@ impl Setup {
         }
     }
 
+    /// Returns the settings and files that are given for Keelson's own containerd, although the runtime is external.
+    pub fn without_effect(state: &State) -> Vec<String> {
+        let node = &state.node;
+        let registries = registries::file(state);
+        let given = [
+            ("snapshotter", node.snapshotter.is_some()),
+            ("default-runtime", node.default_runtime.is_some()),
+            ("selinux", state.selinux),
+            (
+                "disable-default-registry-endpoint",
+                node.disable_default_registry_endpoint,
+            ),
+            ("containerd-http-proxy", node.containerd_http_proxy.is_some()),
+            ("containerd-https-proxy", node.containerd_https_proxy.is_some()),
+            ("containerd-no-proxy", node.containerd_no_proxy.is_some()),
+        ];
+        let settings = given
+            .iter()
+            .filter(|(_, is_given)| *is_given)
+            .map(|(key, _)| (*key).to_owned());
+        let files = drop_ins().into_iter().chain([registries]).filter(|file| file.exists());
+        settings
+            .chain(files.map(|file| file.display().to_string()))
+            .filter(|_| state.external_runtime().is_some())
+            .collect()
+    }
+
     /// Whether containerd's file has this configuration.
     pub fn is_written(&self, layout: &Layout) -> bool {
         std::fs::read_to_string(layout.containerd_config()).is_ok_and(|text| text == self.config)
@@ -173,8 +201,11 @@ impl Setup {
             .collect()
     }
 
-    /// Reads and checks the files.
+    /// Reads and checks the files, unless the machine has an external runtime.
     pub fn load(layout: &Layout, state: &State) -> Result<Setup> {
+        if state.external_runtime().is_some() {
+            return Ok(Setup::plain(layout, state));
+        }
         let mut setup = Setup {
             registries: Registries::load(state)?,
             ..Setup::plain(layout, state)
@@ -194,11 +225,18 @@ impl Setup {
             cri["containerd"]["runtimes"][handler] = table;
             setup.found.push(handler);
         }
-        if !state.cluster.has_own_cni() {
-            cri["cni"] = json!({"bin_dir": FOREIGN_CNI_DIR, "conf_dir": "/etc/cni/net.d"});
+        if !state.cluster.has_own_cni() || cni::is_claimed(layout) {
+            cri["cni"] = json!({"bin_dir": cni_plugins::DIRECTORY, "conf_dir": cni::CONFIG_DIRECTORY});
+        }
+        if standard_node::is_standard(layout) {
+            cri["netns_mounts_under_state_dir"] = false.into();
         }
         if let Some(registries) = &setup.registries {
             cri["registry"] = json!({"config_path": registries::hosts_dir(layout), "configs": registries.logins});
+        }
+        if state.snapshotter() != "overlayfs" {
+            // From containerd 2.1 on, other pulls unpack only for its default snapshotter.
+            tree["plugins"][version_3::IMAGES] = json!({"use_local_image_pull": true});
         }
         for file in &files {
             merge(&mut tree, &read_text(file)?).context(|| file.display().to_string())?;
@@ -233,7 +271,9 @@ pub fn snapshotter(config: &str) -> Option<String> {
 }
 
 fn merge(tree: &mut Value, text: &str) -> Result<(), String> {
-    let (before, patch) = (tree.clone(), toml::from_str(text).map_err(|error| error.to_string())?);
+    let before = tree.clone();
+    let mut patch = toml::from_str(text).map_err(|error| error.to_string())?;
+    version_3::translate(&mut patch);
     merge_patch(tree, &patch);
     for (path, remedy) in OWNED.map(|(path, remedy)| (path.replace('~', &format!("/plugins/{CRI}")), remedy)) {
         if tree.pointer(&path) != before.pointer(&path) {
@@ -288,7 +328,7 @@ mod tests {
                 .replace('/', ".")
                 .replace('~', &format!("plugins.{CRI:?}"));
             assert!(
-                merge(&mut plain.clone(), &format!("{key} = 3"))
+                merge(&mut plain.clone(), &format!("{key} = 9"))
                     .unwrap_err()
                     .ends_with(remedy),
                 "{key}"

@@ -5,6 +5,7 @@ mod import;
 mod repair;
 
 use crate::host::containerd::{PAUSE_IMAGE, ctr};
+use crate::host::runtime;
 use crate::state::data;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -182,6 +183,32 @@ pub fn ensure(layout: &Layout) -> Result<()> {
     ensure_these(layout, &IMAGES)
 }
 
+/// Imports those of Keelson's own images that an external containerd lacks. Its files are not Keelson's to repair.
+pub fn import_missing(layout: &Layout) -> Result<()> {
+    let held = list(layout)?;
+    for image in IMAGES
+        .iter()
+        .filter(|image| held.iter().all(|(name, _)| name != image.tag))
+    {
+        import::unpack(layout, &mut &archive(&build(image)?)?[..])?;
+    }
+    Ok(())
+}
+
+/// Fails for an external runtime that is not containerd, because the CRI has no call that imports an image.
+fn require_containerd(layout: &Layout) -> Result<()> {
+    if !runtime::is_external(layout, None) {
+        return Ok(());
+    }
+    ctr(layout, &["version"]).map(drop).map_err(|error| {
+        Failure::new(format!(
+            "the runtime at {} does not respond as containerd does ({error}): manage its images with its own tools, such \
+             as `podman load` and `crictl` for CRI-O",
+            runtime::stored_socket(layout).display()
+        ))
+    })
+}
+
 fn ensure_these(layout: &Layout, images: &[Image]) -> Result<()> {
     let (held, mut has_changed) = (ctr(layout, &["images", "list"])?, false);
     for image in images {
@@ -211,6 +238,7 @@ fn ensure_these(layout: &Layout, images: &[Image]) -> Result<()> {
 
 /// `keelson images import`: returns the names it brought, when they are on disk.
 pub fn import(layout: &Layout, file: &Path) -> Result<Vec<String>> {
+    require_containerd(layout)?;
     let names = match file.to_str() {
         Some("-" | "/dev/stdin") => import::unpack(layout, &mut std::io::stdin())?,
         _ => import::unpack(
@@ -218,11 +246,17 @@ pub fn import(layout: &Layout, file: &Path) -> Result<Vec<String>> {
             &mut fs::File::open(file).context(|| format!("open {}", file.display()))?,
         )?,
     };
+    if runtime::is_external(layout, None) {
+        // It is not known which disk has the runtime's files.
+        rustix::fs::sync();
+        return Ok(names);
+    }
     data::sync_disk(&layout.containerd_root()).map(|()| names)
 }
 
 /// `keelson images list`: name and size of each.
 pub fn list(layout: &Layout) -> Result<Vec<(String, String)>> {
+    require_containerd(layout)?;
     let out = ctr(layout, &["images", "list"])?;
     let rows = out.lines().skip(1).filter_map(|l| {
         let f: Vec<&str> = l.split_whitespace().collect();
@@ -242,10 +276,10 @@ pub fn remove(layout: &Layout, name: &str) -> Result<()> {
     }
     ctr(layout, &["images", "remove", "--sync", name])?;
     // No pod starts without this one, so it is only renewed.
-    if name == PAUSE_IMAGE {
-        ensure_these(layout, &IMAGES[..1])
-    } else {
-        Ok(())
+    match name {
+        PAUSE_IMAGE if runtime::is_external(layout, None) => import_missing(layout),
+        PAUSE_IMAGE => ensure_these(layout, &IMAGES[..1]),
+        _ => Ok(()),
     }
 }
 

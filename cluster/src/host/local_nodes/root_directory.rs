@@ -5,6 +5,7 @@
 //! without root it cannot copy up the files of other users.
 
 use super::{LocalCluster, Node, uplink};
+use crate::host::standard_node::cni_plugins;
 use crate::host::{cgroups, packages};
 use crate::state::data::{entries, name};
 use keelson_stdx::atomic;
@@ -147,8 +148,12 @@ fn write_own_files(cluster: &LocalCluster, node: Node) -> Result<()> {
         let path = cluster.path_in(node, path);
         atomic::write_unsynced(&path, text.as_bytes(), 0o644).context(|| format!("write {}", path.display()))?;
     }
-    if packages::cni_dir() == Some(packages::FOREIGN_CNI_DIR) {
-        packages::provide_cni_plugins(&cluster.path_in(node, packages::FOREIGN_CNI_DIR))?;
+    // The node does not see the machine's directory of that name.
+    if packages::cni_dir() == Some(cni_plugins::DIRECTORY) {
+        cni_plugins::copy(
+            &cluster.path_in(node, cni_plugins::DIRECTORY),
+            cni_plugins::Selection::All,
+        )?;
     }
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(super) const REVISION_BUMP_MIN: u64 = 1_000_000_000;
 /// On a machine without this cluster, it restores the whole backup. On a machine that has the cluster, it restores what
 /// is damaged. A snapshot can be restored only on a control-plane node that is down.
 pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, config: &Config) -> Result<()> {
-    preflight::machine()?;
+    preflight::machine(crate::host::runtime::is_external(layout, Some(config)))?;
     let source = super::Source::open(layout, file, passphrase_file, Some(config))?;
     let settings = &config.settings;
     let name = &layout.name;

@@ -80,7 +80,7 @@ pub fn run(
     if !is_confirmed {
         return Ok(());
     }
-    preflight::machine()?;
+    preflight::machine(crate::host::runtime::is_external(layout, Some(&config)))?;
     if data_directory::load_state(layout)?.is_some() {
         return Err(Failure::new(format!(
             "cluster {:?} exists on this machine: import on one without it",

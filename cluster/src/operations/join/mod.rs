@@ -73,7 +73,7 @@ pub fn now(layout: &Layout, config: &Config) -> Result<()> {
 
 /// Joins a new machine as soon as the control plane responds, however long that takes.
 pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
-    preflight::machine()?;
+    preflight::machine(crate::host::runtime::is_external(layout, Some(config)))?;
     data_directory::load_state(layout)?;
     let began = std::time::Instant::now();
     let (address, text) = server_and_token(config)?;
@@ -145,7 +145,7 @@ async fn prepare<'a>(
     config: &Config,
     then: Then,
 ) -> Result<Attempt<'a>> {
-    preflight::machine()?;
+    preflight::machine(crate::host::runtime::is_external(layout, Some(config)))?;
     if config.settings.role.is_some_and(|role| role != token.role()) {
         return Err(Failure::new(
             "`role` does not fit the token: that of `keelson token create --master` is for masters, and no other",

@@ -8,7 +8,7 @@ use keelson_stdx::failure::{Failure, Result};
 use serde_json::Value;
 
 /// The settings that describe one real machine, each group with what applies instead.
-const REFUSED: [(&str, &str); 4] = [
+const REFUSED: [(&str, &str); 5] = [
     (
         "server role",
         "only a whole machine joins a cluster: use `sudo keelson join`",
@@ -16,6 +16,10 @@ const REFUSED: [(&str, &str); 4] = [
     (
         "node-name node-ip node-interface node-external-ip",
         "its nodes have fixed names and addresses",
+    ),
+    (
+        "container-runtime-endpoint",
+        "each of its nodes runs a containerd of its own",
     ),
     ("bind-address advertise-address", "use --publish to open a port"),
     (

@@ -59,7 +59,7 @@ const FLAGS: &str = "allowed-unsafe-sysctls cloud-provider cluster-dns config co
 
 /// Returns the kubelet's options, and warnings about fields without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
-    let endpoint = layout.containerd_socket().display().to_string();
+    let endpoint = crate::host::runtime::socket(layout, state).display().to_string();
     let mut options = Options::new(&state.node_name, state.node_ip(), endpoint);
     options.features = Features::new(state.cluster.kubernetes());
     options.eviction = Eviction::for_shared_machine();

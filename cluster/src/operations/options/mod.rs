@@ -37,6 +37,11 @@ impl ComponentOptions {
         notes.extend(of_api.into_iter().chain(of_kubelet));
         datastore::options(layout, state)?;
         let containerd = Setup::load(layout, state)?;
+        for name in Setup::without_effect(state) {
+            notes.push(format!(
+                "{name} has no effect: configure the runtime of container-runtime-endpoint itself"
+            ));
+        }
         kubelet.labels.extend(kubelet::runtimes_label(&containerd));
         Ok(ComponentOptions {
             control_plane: ControlPlaneOptions {

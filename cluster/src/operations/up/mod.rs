@@ -55,7 +55,7 @@ pub fn apply(
         )));
     }
     if known.is_none() {
-        preflight::machine()?;
+        preflight::machine(crate::host::runtime::is_external(layout, Some(config)))?;
         data_directory::check_new(layout)?;
     }
     let state = plan::state(known.as_ref(), config, is_service)?;

@@ -85,6 +85,7 @@ fn sample(setting: &Setting) -> (&'static str, Effect) {
         | "image-credential-provider-config"
         | "image-credential-provider-bin-dir"
         | "private-registry"
+        | "container-runtime-endpoint"
         | "default-local-storage-path"
         | "resolv-conf"
         | "kubeconfig"

@@ -118,7 +118,7 @@ fn hand_over(layout: &Layout, check_only: bool, skipped_nodes: &[String]) -> Res
             "cluster {name:?} is not up: `keelson up` starts it with this program"
         )));
     };
-    preflight::machine()?;
+    preflight::machine(state.external_runtime().is_some())?;
     crate::state::data::survey::check_files(layout, &state)?;
     crate::operations::options::apiserver::options(layout, &state)?;
     let restart = format!("restart its service, or run `kill {pid}` and `keelson up`; containers keep running");

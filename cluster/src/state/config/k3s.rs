@@ -73,8 +73,12 @@ pub const KEYS: &[(&str, Verdict)] = &[
         Refused("run `keelson recover` or `keelson up --restore BACKUP`"),
     ),
     (
-        "docker container-runtime-endpoint image-service-endpoint",
-        Refused("the cluster has its own containerd; `keelson kubelet` runs on another runtime"),
+        "docker",
+        Refused("install cri-dockerd, and name its socket in `container-runtime-endpoint`"),
+    ),
+    (
+        "image-service-endpoint",
+        Refused("the runtime of `container-runtime-endpoint` also manages the images"),
     ),
     (
         "disable-agent disable-apiserver disable-controller-manager disable-scheduler disable-etcd",

@@ -28,6 +28,13 @@ pub fn parse_server(text: &str) -> Result<String, &'static str> {
     }
 }
 
+/// Parses the address of a Unix socket, which is `unix:///PATH` or `/PATH`.
+pub fn parse_socket(text: &str) -> Result<PathBuf, &'static str> {
+    Some(PathBuf::from(text.strip_prefix("unix://").unwrap_or(text)))
+        .filter(|path| path.is_absolute())
+        .ok_or("use the absolute path of a socket, such as unix:///run/containerd/containerd.sock")
+}
+
 /// Accepts an IP address that other machines can reach.
 pub fn parse_address(text: &str) -> Result<IpAddr, &'static str> {
     let is_reachable = |ip: &IpAddr| !(ip.is_loopback() || ip.is_unspecified() || ip.is_multicast());

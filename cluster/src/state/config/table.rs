@@ -11,7 +11,7 @@ use super::declare::{first, place, settings, stored_struct};
 use super::etcd_args::EtcdArgs;
 use super::parsers::{
     absolute, checked, parse_address, parse_cron, parse_label_value, parse_mode, parse_name, parse_quota, parse_san,
-    parse_seconds, parse_server,
+    parse_seconds, parse_server, parse_socket,
 };
 use super::setting::{Merge, OnWorker, Removal, Scope, Secrecy, Setting, Stage};
 use super::syntax::{Syntax, flags_of, list, optional, required, required_list, secret, switch, text};
@@ -213,6 +213,10 @@ settings! {
         kube_proxy_arg: Vec<String> = flags_of::<KubeProxyArgs>(),
             scope: Node, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.node.kube_proxy_arg, flags);
+
+        /// Socket of a container runtime that you manage yourself, such as unix:///run/containerd/containerd.sock
+        container_runtime_endpoint: Option<PathBuf> = optional("SOCKET", parse_socket),
+            scope: Node, mutable: false, secret: No, removal: Keeps, default: "Keelson starts a containerd";
     }
 
     // Settings of the whole cluster that have a field in `ClusterSettings`.

@@ -10,9 +10,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// What a start or a join creates in the data folder, but for the folders that users fill.
-const CREATED: [&str; 17] = [
+const CREATED: [&str; 18] = [
     "admin.kubeconfig",
     "api-servers.json",
+    "cni.conflist",
     "container-logs",
     "containerd",
     "dns.json",

@@ -1,5 +1,5 @@
 //! Tells Keelson's mounts from the user's. Keelson mounts only below its folder in `/run`, below the kubelet's root, in
-//! containerd's `tmpmounts`, and at the standard paths that `host/standard_paths.rs` lists.
+//! containerd's `tmpmounts`, and at the standard paths that `host/standard_node` lists.
 
 use crate::state::layout::{DATA_ROOT, Layout};
 use keelson_kubelet::{is_mounted, mounts_below, unmount_below};
@@ -32,15 +32,19 @@ pub fn unmount_own(layout: &Layout) -> Result<()> {
     if let Some(mount) = left().first() {
         return Err(Failure::new(format!("{} is still mounted", mount.display())));
     }
+    undo_self_mount(&kubelet);
+    Ok(())
+}
+
+/// Unmounts a directory that was mounted on itself, which only made it a shared mount. If it is busy, it stays.
+pub fn undo_self_mount(directory: &Path) {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    if kubelet
+    if directory
         .canonicalize()
         .is_ok_and(|path| is_bound_to_itself(&table, &path))
     {
-        // It only made the folder a shared mount. If it is busy, the next start uses it.
-        let _ = rustix::mount::unmount(&kubelet, rustix::mount::UnmountFlags::empty());
+        let _ = rustix::mount::unmount(directory, rustix::mount::UnmountFlags::empty());
     }
-    Ok(())
 }
 
 /// Whether the topmost mount at `folder` shows what is under it.

@@ -180,6 +180,7 @@ fn with_server(test: impl AsyncFnOnce(Served) + Send + 'static) {
     let options = Options {
         metrics: Default::default(),
         metrics_port: None,
+        further_sockets: None,
         listen: LISTEN.map(|address| address.parse().unwrap()).into(),
         bind_udp: |address| std::net::UdpSocket::bind(address).inspect(|s| s.set_nonblocking(true).unwrap()),
         bind_tcp: |address| std::net::TcpListener::bind(address).inspect(|s| s.set_nonblocking(true).unwrap()),

@@ -1,10 +1,14 @@
 //! The node's DNS server.
 
+pub mod endpoints;
+pub mod objects;
+pub mod pod;
+
 use super::{Context, Identity};
 use keelson_stdx::failure::Context as _;
 use std::net::SocketAddr;
 
-/// `dns_objects` adds its rights in `kube-system`.
+/// [`objects`] adds its rights in `kube-system`.
 pub static IDENTITY: Identity = Identity {
     role: "keelson:dns",
     user: "system:serviceaccount:kube-system:kube-dns",
@@ -18,7 +22,19 @@ pub fn start(ctx: &Context) {
     if !ctx.state.cluster.is_enabled(crate::state::Part::Dns) {
         return;
     }
+    let (pod_sockets, further_sockets) = tokio::sync::watch::channel(None);
+    if pod::is_needed(&ctx.state) {
+        let shared = (ctx.clone(), ctx.node_client("keelson"), pod_sockets);
+        ctx.supervisor.keep("dns-pod", move |stop| {
+            let (ctx, client, pod_sockets) = shared.clone();
+            async move {
+                pod::follow(&ctx, &client, &pod_sockets, &stop).await;
+                Ok(())
+            }
+        });
+    }
     let options = keelson_dns::Options {
+        further_sockets: Some(further_sockets),
         listen: ctx
             .state
             .link_ips()
