@@ -149,7 +149,8 @@ pub struct PodView {
 
 impl PodView {
     pub fn new(mut sandboxes: Vec<SandboxView>, mut containers: Vec<ContainerView>) -> Self {
-        sandboxes.sort_by_key(|s| std::cmp::Reverse(s.created_at));
+        // containerd has no usable time for a sandbox whose network it could neither create nor remove.
+        sandboxes.sort_by_key(|s| std::cmp::Reverse((s.attempt, s.created_at)));
         containers.sort_by_key(|c| std::cmp::Reverse((c.restart_count, c.created_at)));
         PodView {
             runtime: String::new(),

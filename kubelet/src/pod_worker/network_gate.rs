@@ -1,10 +1,10 @@
-//! Lets network policies take effect between the creation of a sandbox and the start of its containers.
-use super::{Next, Worker};
+//! Holds a pod back for its network: its sandbox until the CNI is ready, and its containers until its policies take effect.
+use super::{Next, RETRY, Worker, earlier};
 use crate::pod::PodExt;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use std::net::IpAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// After this time a pod that still waits gets an event, and its worker looks at it again.
 const WAIT_MAX: Duration = Duration::from_secs(15);
@@ -29,6 +29,22 @@ impl Worker {
     pub(super) fn announce_addresses(&self, pod: &Pod, ips: &[String]) {
         if let Some(gate) = self.network_gate(pod) {
             gate.set_addresses(pod, ips.iter().filter_map(|ip| ip.parse().ok()).collect());
+        }
+    }
+
+    /// A sandbox that is created before the CNI is ready can be neither used nor removed.
+    pub(super) async fn wait_for_cni(&self, pod: &Pod, deadline: Option<Instant>) -> Result<(), Next> {
+        if pod.host_network() {
+            return Ok(());
+        }
+        match self.agent.cri.health().await {
+            Ok(health) if !health.network_ready => {
+                let message = format!("network is not ready: {}", health.message);
+                self.agent.warning(pod, None, "NetworkNotReady", message);
+                Err(Next::Wait(earlier(Some(Instant::now() + RETRY), deadline)))
+            }
+            // The creation of the sandbox reports a runtime that does not respond.
+            _ => Ok(()),
         }
     }
 

@@ -165,6 +165,9 @@ impl Worker {
             return Next::Wait(earlier(held, earlier(deadline, renew)));
         }
         if let Some(attempt) = plan.sandbox {
+            if let Err(next) = self.wait_for_cni(pod, deadline).await {
+                return next;
+            }
             if let Err(next) = self.acquire_devices(pod).await {
                 return next;
             }

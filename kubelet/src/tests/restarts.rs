@@ -321,6 +321,19 @@ async fn a_failed_start_counts_by_the_state_that_it_leaves() {
 }
 
 #[tokio::test]
+async fn only_a_pod_in_the_nodes_network_starts_before_the_cni() {
+    let node = Node::start().await;
+    node.state().is_network_ready = false;
+    node.run("early", json!({}));
+    node.run("installer", json!({"hostNetwork": true}));
+    reported(&node, "network is not ready: container runtime network not ready").await;
+    until_runtime(&node, "the installer starts", |s| s.count("RunPodSandbox", "installer") > 0).await;
+    assert_eq!(node.state().count("RunPodSandbox", "early"), 0);
+    node.state().is_network_ready = true;
+    until_runtime(&node, "the other starts", |s| s.count("RunPodSandbox", "early") > 0).await;
+}
+
+#[tokio::test]
 async fn a_sandbox_without_an_address_is_replaced_after_a_pause() {
     let node = Node::start().await;
     node.state().pod_ip = "";
