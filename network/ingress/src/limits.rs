@@ -33,6 +33,14 @@ pub const TEMPLATE_VARIABLES_MAX: usize = 16;
 pub const EXPANDED_BYTES_MAX: usize = 256 << 10;
 /// The headers, aliases or statuses that one annotation lists.
 pub const ANNOTATION_ITEMS_MAX: usize = 64;
+/// The value of one of Traefik's annotations on a Service, in bytes.
+pub const SERVICE_ANNOTATION_BYTES_MAX: usize = 256;
+/// The cost of a bcrypt hash, as the binary logarithm of its rounds.
+pub const BCRYPT_COST_MAX: u32 = 14;
+/// The rounds of a SHA-256 or SHA-512 hash of crypt(3).
+pub const SHA_CRYPT_ROUNDS_MAX: u32 = 1_000_000;
+/// The memory of a yescrypt hash, in bytes.
+pub const YESCRYPT_MEMORY_BYTES_MAX: u64 = 64 << 20;
 /// The headers that an Ingress takes from a ConfigMap, in bytes.
 pub const CONFIG_MAP_HEADERS_BYTES_MAX: usize = 16 << 10;
 /// How many endpoints may fail before a request does.

@@ -104,7 +104,10 @@ impl Secrets {
             certificate: file("tls.crt")
                 .zip(file("tls.key"))
                 .and_then(|(chain, key)| Some(KeyPair::from_pem(chain, key).ok()?.into())),
-            users: [file("auth"), Some(&map)].map(|file| file.and_then(Users::parse).map(Arc::new)),
+            users: [
+                file("auth").and_then(Users::parse).map(Arc::new),
+                Users::parse(&map).filter(Users::is_unmistakable).map(Arc::new),
+            ],
         };
         self.0.write().insert(key.to_owned(), Arc::new(contents));
     }

@@ -57,7 +57,8 @@ pub fn is_host(authority: &Authority) -> bool {
 
 /// The user that a request claims to be.
 pub fn user(headers: &HeaderMap) -> Option<String> {
-    Some(crate::htpasswd::credentials(text(headers, &header::AUTHORIZATION)?)?.0)
+    let (name, _) = crate::htpasswd::credentials(text(headers, &header::AUTHORIZATION)?)?;
+    String::from_utf8(name).ok()
 }
 
 /// The protocol that a message asks for or agrees to. An upgrade to HTTP/2 or TLS is not relayed: after it, a client

@@ -51,7 +51,7 @@ impl Reader<'_, '_, '_> {
             require(kind, kind == "basic", "basic")?;
             parse(&format!("Basic realm=\"{realm}\""))
         });
-        let (secret, _) = self.secret("auth-secret", "MD5, bcrypt or SHA-1 passwords", |secret| {
+        let (secret, _) = self.secret("auth-secret", "passwords in a supported form", |secret| {
             secret.users[format as usize].clone()
         })?;
         Some(BasicAuth {
