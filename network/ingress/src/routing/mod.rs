@@ -22,7 +22,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 
-/// Takes a request if it is unknown whether a route does, because a regular expression has run out of steps.
+/// Refuses a request that no route may safely take, for example because a regular expression has run out of steps.
 static UNDECIDED: LazyLock<Route> = LazyLock::new(|| Route {
     when: Match::default(),
     rule: Arc::new(Rule::default().closed()),
@@ -160,7 +160,7 @@ impl Site {
         let listener = self.listeners.matching(host).next().map(|(_, routes)| routes);
         let owner = self.owners.find(host);
         // A wildcard or a rule for all hosts does not take what another namespace's host leaves unmatched.
-        let of_ingress = self.ingresses.find(host, path, request, |rank, route| {
+        let of_ingress = self.ingress_route(host, path, request, |rank, route| {
             owner.is_none_or(|owner| rank >= owner.rank || owner.admits(&route.rule.origin.namespace))
         });
         let of_gateway = listener.and_then(|routes| {
@@ -170,6 +170,37 @@ impl Site {
         });
         let found = of_ingress.into_iter().chain(of_gateway);
         found.max_by_key(|(rank, _)| *rank).map(|(_, route)| route)
+    }
+
+    /// The same among Ingresses, with the rank of the host. A route for HTTPS is also returned for a plain request that
+    /// no other route takes, and then redirects it.
+    fn ingress_route(
+        &self,
+        host: &str,
+        path: &str,
+        request: &Parts,
+        may_take: impl Fn(usize, &Route) -> bool,
+    ) -> Option<(usize, &Route)> {
+        let is_served_here = |route: &Route| route.when.entry_points.include(self.tls);
+        let (rank, best) = self.ingresses.find(host, path, request, &may_take)?;
+        if is_served_here(best) {
+            return Some((rank, best));
+        }
+        let other = self.ingresses.find(host, path, request, |rank, route| {
+            is_served_here(route) && may_take(rank, route)
+        });
+        let Some((other_rank, other)) = other else {
+            return (!self.tls).then_some((rank, best));
+        };
+        // The other port must be no way around the checks of a path, by way of a wider route.
+        let is_twin = other_rank == rank && other.rule.origin.path == best.rule.origin.path;
+        let is_bypass = !is_twin && best.rule.is_stricter_than(&other.rule);
+        Some(match self.tls {
+            true if is_bypass => (rank, &*UNDECIDED),
+            // A closed route for plain requests usually names a middleware that would redirect them.
+            false if is_bypass || other.rule.filters.access.closed => (rank, best),
+            _ => (other_rank, other),
+        })
     }
 }
 
@@ -215,6 +246,9 @@ impl Routes {
     pub fn sort(&mut self) {
         for routes in self.0.values_mut() {
             routes.sort_by_key(|route| route.when.order());
+            if routes.iter().any(|route| route.when.priority.is_some()) {
+                routes.sort_by_key(|route| Reverse(route.priority()));
+            }
         }
     }
 }
@@ -225,13 +259,47 @@ pub struct Route {
     pub rule: Arc<Rule>,
 }
 
+impl Route {
+    /// The priority in Traefik's terms. Its default is the length of the rule that Traefik writes for a prefix.
+    fn priority(&self) -> i64 {
+        let origin = &self.rule.origin;
+        let host_bytes = match origin.host.len() {
+            0 => 0,
+            bytes => "Host(``) && ".len() + bytes,
+        };
+        let rule_bytes = host_bytes + "PathPrefix(``)".len() + origin.path.len().max(1);
+        match self.when.path {
+            PathMatch::Fallback => i64::MIN,
+            _ => self.when.priority.unwrap_or(rule_bytes as i64),
+        }
+    }
+}
+
+/// The ports on which a route of an Ingress is served.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum EntryPoints {
+    #[default]
+    Both,
+    Http,
+    Https,
+}
+
+impl EntryPoints {
+    fn include(self, tls: bool) -> bool {
+        self != if tls { EntryPoints::Http } else { EntryPoints::Https }
+    }
+}
+
 /// Conditions that a request must all meet.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Match {
     pub path: PathMatch,
     pub method: Option<Method>,
     pub headers: Vec<(HeaderName, TextMatch)>,
     pub query: Vec<(String, TextMatch)>,
+    pub entry_points: EntryPoints,
+    /// Takes the place of the path's length in the order of routes. The highest comes first.
+    pub priority: Option<i64>,
 }
 
 /// A condition on the normalised path.
@@ -259,6 +327,7 @@ impl PathMatch {
 }
 
 /// A condition on a header or a query parameter.
+#[derive(Clone)]
 pub enum TextMatch {
     Exact(String),
     Regex(Arc<Pattern>),

@@ -23,6 +23,15 @@ pub struct Rule {
     /// Backends and their weights. The share of an invalid one is answered with its status.
     pub backends: Vec<(u32, Result<Backend, StatusCode>)>,
     pub canary: Option<(Arc<Canary>, Backend)>,
+    /// It is set if the rule follows Traefik's rules and has a backend.
+    pub traefik_service: Option<Arc<TraefikService>>,
+}
+
+/// How Traefik's annotations on a Service want its requests to be sent.
+pub struct TraefikService {
+    pub affinity: Option<Affinity>,
+    /// Whether the backend gets the client's `Host` header, and not its own address.
+    pub passes_host: bool,
 }
 
 impl Rule {
@@ -39,6 +48,12 @@ impl Rule {
             }),
             ..self
         }
+    }
+
+    /// The cookie that keeps a client on one endpoint. That of the Ingress comes before that of the Service.
+    pub fn affinity(&self) -> Option<&Affinity> {
+        let of_service = || self.traefik_service.as_ref()?.affinity.as_ref();
+        self.filters.affinity.as_ref().or_else(of_service)
     }
 
     /// Whether it checks something that `other` does not check in the same way.

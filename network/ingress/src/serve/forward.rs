@@ -7,7 +7,7 @@ use super::upstream::Target;
 use super::{BoxError, headers, mirror, response, stream};
 use crate::backends::{Backends, Preference};
 use crate::routing::path;
-use crate::routing::rule::{Backend, Canary, Rule};
+use crate::routing::rule::{Backend, Canary, Protocol, Rule};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use http_body::Body;
@@ -28,9 +28,8 @@ pub(super) async fn forward(
     if body.size_hint().lower() > bytes_left {
         return Err(StatusCode::PAYLOAD_TOO_LARGE);
     }
-    let sticky = filters
-        .affinity
-        .as_ref()
+    let affinity = request.route.rule.affinity();
+    let sticky = affinity
         .and_then(|affinity| headers::cookie(&head.headers, &affinity.cookie))
         .map(str::to_owned);
     let sticky = sticky.as_deref();
@@ -62,8 +61,13 @@ pub(super) async fn forward(
 
     let agreed = upgrade.as_ref().and_then(|_| headers::upgrade(response.headers()));
     headers::remove_hop_by_hop(response.headers_mut());
-    if let Some(affinity) = filters.affinity.as_ref().filter(|_| sticky != Some(&lease.endpoint.id)) {
-        let secure = if request.client.https { "; Secure" } else { "" };
+    if let Some(affinity) = affinity.filter(|_| sticky != Some(&lease.endpoint.id)) {
+        // For the cookie of a Service, only its annotation decides.
+        let secure = if request.client.https && filters.affinity.is_some() {
+            "; Secure"
+        } else {
+            ""
+        };
         let cookie = affinity.header(&lease.endpoint.id, &request.route.when.path) + secure;
         response.headers_mut().append(
             header::SET_COOKIE,
@@ -97,6 +101,10 @@ fn target<'a>(request: &Routed<'a>, head: &mut Parts, sticky: Option<&'a str>) -
         return Ok(Target::new(default));
     }
     let mut target = Target::new(backend?);
+    if let Some(service) = &rule.traefik_service {
+        target.passes_host = service.passes_host;
+        target.link.protocol = traefik_protocol(target.link.protocol, &head.headers);
+    }
     if let Some(protocols) = filters.protocols {
         target.link.protocol = protocols[usize::from(request.peer.tls)];
     }
@@ -108,6 +116,16 @@ fn target<'a>(request: &Routed<'a>, head: &mut Parts, sticky: Option<&'a str>) -
         (None, None) => Preference::None,
     };
     Ok(target)
+}
+
+/// Traefik chooses the version of HTTP for each request: gRPC needs version 2, and an upgrade needs version 1.1.
+fn traefik_protocol(protocol: Protocol, request: &HeaderMap) -> Protocol {
+    let content_type = headers::text(request, &header::CONTENT_TYPE).unwrap_or_default();
+    let is_grpc = content_type.split(['+', ';']).next() == Some("application/grpc");
+    Protocol {
+        http2: (protocol.http2 || (protocol.tls && is_grpc)) && headers::upgrade(request).is_none(),
+        ..protocol
+    }
 }
 
 fn prepare(request: &Routed, head: &mut Parts, admission: &Admission) -> Result<(), StatusCode> {

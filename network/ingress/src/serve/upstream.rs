@@ -26,6 +26,8 @@ pub(super) struct Target<'a> {
     pub link: Link<'a>,
     pub preference: Preference<'a>,
     pub retries: Option<&'a Retries>,
+    /// Whether the request keeps its `Host` header. Otherwise, that names the endpoint.
+    pub passes_host: bool,
 }
 
 impl<'a> Target<'a> {
@@ -42,6 +44,7 @@ impl<'a> Target<'a> {
             link,
             preference: Preference::None,
             retries: None,
+            passes_host: true,
         }
     }
 
@@ -106,7 +109,10 @@ impl<'a> Target<'a> {
                     }
                 }
             };
-            let (head, body) = request.into_parts();
+            let (mut head, body) = request.into_parts();
+            if !self.passes_host {
+                self.name_endpoint(&mut head, address).ok_or(StatusCode::BAD_GATEWAY)?;
+            }
             let copy = repeatable.then(|| head.clone());
             exchange.allow(if is_empty {
                 exchange.timeouts.read
@@ -183,6 +189,22 @@ impl<'a> Target<'a> {
             head.headers.remove(header::CONTENT_LENGTH);
             head.headers
                 .insert(header::TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+        }
+        Some(())
+    }
+
+    /// Makes the endpoint the host of a request that has the form of its protocol.
+    fn name_endpoint(&self, head: &mut Parts, address: SocketAddr) -> Option<()> {
+        let host = match &self.backend.external {
+            Some(external) => format!("{}:{}", external.host, external.port),
+            None => address.to_string(),
+        };
+        if self.link.protocol.http2 {
+            let mut parts = head.uri.clone().into_parts();
+            parts.authority = Some(host.parse().ok()?);
+            head.uri = Uri::from_parts(parts).ok()?;
+        } else {
+            head.headers.insert(header::HOST, host.try_into().ok()?);
         }
         Some(())
     }

@@ -152,6 +152,7 @@ async fn the_guards_of_other_controllers_and_unknown_ones_close_the_ingress() {
                 .map(|item| item.split_once('=').unwrap_or((item, "x")))
             {
                 let mut object = ingress("h/ Prefix a", &[]);
+                object["spec"]["ingressClassName"] = "keelson".into();
                 object["metadata"]["annotations"][format!("{prefix}{name}")] = value.into();
                 assert!(messages(&f.apply(&[object])).contains(name), "{prefix}{name}");
                 assert!(f.ask("GET h/").await.contains(expected), "{prefix}{name}={value}");

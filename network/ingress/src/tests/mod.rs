@@ -12,6 +12,7 @@ mod nginx;
 mod pcre;
 mod peers;
 mod protocols;
+mod traefik;
 
 use crate::Options;
 use crate::json::Fields;

@@ -1,6 +1,7 @@
 //! One Ingress: whether it is ours, and its rules as routes.
 
 use super::annotations::Settings;
+use super::annotations::traefik::{self, PathMatcher};
 use super::cache::Step;
 use super::config::Defaults;
 use super::references::Port;
@@ -25,6 +26,24 @@ pub struct Translated {
     pub certificates: Vec<Option<String>>,
 }
 
+impl Settings {
+    /// A route of the Ingress that has these settings.
+    fn route(&self, path: PathMatch, rule: Rule) -> Arc<Route> {
+        let mut when = Match {
+            path,
+            ..Match::default()
+        };
+        if let Some(router) = &self.traefik {
+            when.entry_points = router.entry_points;
+            when.priority = router.priority;
+        }
+        Arc::new(Route {
+            when,
+            rule: Arc::new(rule),
+        })
+    }
+}
+
 impl Translator<'_> {
     /// Translates one Ingress.
     pub(super) fn ingress(&mut self, ingress: &Object, defaults: &Defaults) -> Translated {
@@ -45,7 +64,7 @@ impl Translator<'_> {
                     filters: settings.filters.clone(),
                     ..Rule::default()
                 };
-                routes.push(route(PathMatch::Exact("/".into()), rule));
+                routes.push(settings.route(PathMatch::Exact("/".into()), rule));
             }
         }
         routes.extend(paths(ingress).filter_map(|(host, spec)| self.path_route(ingress, &settings, host, spec)));
@@ -57,7 +76,7 @@ impl Translator<'_> {
                     rewrite: None,
                     ..self.ingress_rule(ingress, &settings, host, "", backend)
                 };
-                routes.push(route(PathMatch::Fallback, rule));
+                routes.push(settings.route(PathMatch::Fallback, rule));
             }
         }
         self.note_urls(ingress, &settings, &routes);
@@ -96,9 +115,20 @@ impl Translator<'_> {
         // A path that was written for another controller may be an expression without saying so.
         let is_closed_pattern = settings.filters.access.closed && text.contains(['(', '[', '{', '*', '~']);
         let stand_in = || PathMatch::StartsLike(literal_start(text).into(), text.len());
-        let matched = match spec.text("pathType") {
-            "Exact" => PathMatch::Exact(path::of_rule(text)),
-            _ if settings.use_regex || rewrites => match self.regex(ingress, format!("(?i)^(?:{text})")) {
+        let path_type = spec.text("pathType");
+        let matcher = match (path_type, &settings.traefik) {
+            ("Exact", _) => PathMatcher::Exact,
+            ("Prefix", _) | (_, None) => PathMatcher::Prefix,
+            (_, Some(_)) if text.is_empty() => PathMatcher::Prefix,
+            (_, Some(router)) => router.path_matcher,
+        };
+        let pattern = match matcher {
+            PathMatcher::Regex => Some(text.to_owned()),
+            PathMatcher::Prefix if settings.use_regex || rewrites => Some(format!("(?i)^(?:{text})")),
+            _ => None,
+        };
+        let matched = match pattern {
+            Some(pattern) => match self.regex(ingress, pattern) {
                 Ok(regex) => PathMatch::Regex(regex, text.len()),
                 Err(why) => {
                     let shown = &text[..text.floor_char_boundary(PATH_SHOWN_BYTES_MAX)];
@@ -108,14 +138,16 @@ impl Translator<'_> {
                         .filters
                         .access
                         .is_restricted()
-                        .then(|| route(stand_in(), rule.closed()));
+                        .then(|| settings.route(stand_in(), rule.closed()));
                 }
             },
-            _ if is_closed_pattern => stand_in(),
-            "Prefix" => PathMatch::prefix(text),
-            _ => PathMatch::StartsWith(path::of_rule(text)),
+            None if matcher == PathMatcher::Exact => PathMatch::Exact(path::of_rule(text)),
+            None if is_closed_pattern => stand_in(),
+            // Traefik compares characters for this type too.
+            None if path_type == "Prefix" && settings.traefik.is_none() => PathMatch::prefix(text),
+            None => PathMatch::StartsWith(path::of_rule(text)),
         };
-        Some(route(matched, rule))
+        Some(settings.route(matched, rule))
     }
 
     fn ingress_rule(&mut self, ingress: &Object, settings: &Settings, host: &str, path: &str, backend: &Value) -> Rule {
@@ -137,9 +169,16 @@ impl Translator<'_> {
             ..Rule::default()
         };
         if rule.redirect.is_none() || settings.canary.is_some() {
+            let key = format!("{}/{service}", ingress.namespace());
             let found = match service {
                 "" => Err(Problem("InvalidKind", "a backend must be a Service".into())),
-                _ => self.backend(ingress, format!("{}/{service}", ingress.namespace()), port),
+                _ if settings.traefik.is_some() => {
+                    self.traefik_backend(ingress, key, port).map(|(backend, service)| {
+                        rule.traefik_service = Some(Arc::new(service));
+                        backend
+                    })
+                }
+                _ => self.backend(ingress, key, port),
             };
             let found = found.map_err(|problem| self.warn(ingress, problem));
             rule.backends.push((1, found.or(Err(StatusCode::SERVICE_UNAVAILABLE))));
@@ -212,19 +251,26 @@ pub fn hosts(ingress: &Object) -> impl Iterator<Item = &str> {
     ingress.spec().list("rules").iter().map(|rule| rule.text("host"))
 }
 
-fn paths(ingress: &Object) -> impl Iterator<Item = (&str, &Value)> {
+/// Each path of the rules, with its host.
+pub fn paths(ingress: &Object) -> impl Iterator<Item = (&str, &Value)> {
     let rules = ingress.spec().list("rules").iter();
     rules.flat_map(|rule| rule["http"].list("paths").iter().map(|path| (rule.text("host"), path)))
 }
 
+fn annotation<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
+    object.metadata.annotations.as_ref()?.get(name).map(String::as_str)
+}
+
+/// The class that an Ingress names, by its field or by the older annotation.
+pub fn class_name(ingress: &Object) -> Option<&str> {
+    ingress.spec()["ingressClassName"]
+        .as_str()
+        .or(annotation(ingress, "kubernetes.io/ingress.class"))
+}
+
 /// Whether the built-in ingress serves an Ingress.
 pub fn is_ours(ingress: &Object, classes: &[Object]) -> bool {
-    fn annotation<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
-        object.metadata.annotations.as_ref()?.get(name).map(String::as_str)
-    }
-    let name = ingress.spec()["ingressClassName"]
-        .as_str()
-        .or(annotation(ingress, "kubernetes.io/ingress.class"));
+    let name = class_name(ingress);
     let class = classes.iter().rfind(|class| match name {
         Some(name) => class.name() == name,
         None => annotation(class, "ingressclass.kubernetes.io/is-default-class") == Some("true"),
@@ -235,6 +281,7 @@ pub fn is_ours(ingress: &Object, classes: &[Object]) -> bool {
             .iter()
             .all(|class| class.spec()["controller"] != "traefik.io/ingress-controller")
     };
-    let is_unclaimed = matches!(name, None | Some(CLASS | "nginx")) || (name == Some("traefik") && lacks_traefik());
+    let is_unclaimed =
+        matches!(name, None | Some(CLASS | "nginx")) || (name == Some(traefik::CLASS) && lacks_traefik());
     class.map_or(is_unclaimed, |class| class.spec()["controller"] == CONTROLLER)
 }

@@ -10,7 +10,7 @@ use crate::routing::hosts::Wildcard;
 use crate::routing::owners::Supplier;
 use crate::routing::rule::{Backend, Canary, Location, Rule};
 use crate::routing::template::{Piece, Template};
-use crate::routing::{Certificate, PathMatch, Route, Routes, Site};
+use crate::routing::{Certificate, Match, PathMatch, Route, Routes, Site};
 use crate::secrets::Authorities;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -276,16 +276,24 @@ impl Translator<'_> {
                 .host_guard
                 .clone()
                 .or_else(|| servers.guard(namespace, host).filter(|_| !is_solver));
+            // A priority would take paths away from the owner of the host.
+            let priority = own
+                .when
+                .priority
+                .filter(|_| self.may_act_on(ownership, ingress, "router.priority", host));
             let route = match (host_guard, canaries.get(&key).cloned()) {
-                (None, None) => own.clone(),
-                (host_guard, canary) => route(
-                    own.when.path.clone(),
-                    Rule {
+                (None, None) if priority == own.when.priority => own.clone(),
+                (host_guard, canary) => Arc::new(Route {
+                    when: Match {
+                        priority,
+                        ..own.when.clone()
+                    },
+                    rule: Arc::new(Rule {
                         host_guard,
                         canary,
                         ..Rule::clone(&own.rule)
-                    },
-                ),
+                    }),
+                }),
             };
             let passes_tls = settings.passes_tls
                 && matches!(path, "" | "/")

@@ -1,11 +1,12 @@
 //! Follows the references of an object to Services, Secrets and ConfigMaps.
 
 use super::annotations::foreign::guards_service;
+use super::annotations::traefik::ServiceSettings;
 use super::cache::Step;
 use super::{GATEWAY_GROUP, Object, Problem, Translator, values};
 use crate::json::{Fields, Parts};
 use crate::limits::SECRET_BYTES;
-use crate::routing::rule::{Backend, External, Principal, Protocol};
+use crate::routing::rule::{Backend, External, Principal, Protocol, TraefikService};
 use crate::secrets::Contents;
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -79,6 +80,48 @@ impl Translator<'_> {
 
     /// A TCP port of the Service `key`.
     pub(super) fn backend(&mut self, object: &Object, key: String, wanted: Port) -> Result<Backend, Problem> {
+        let (backend, _) = self.find_backend(object, key, &wanted)?;
+        Ok(self.connect(object, backend))
+    }
+
+    /// The same by Traefik's rules, which also read the annotations of the Service.
+    pub(super) fn traefik_backend(
+        &mut self,
+        ingress: &Object,
+        key: String,
+        wanted: Port,
+    ) -> Result<(Backend, TraefikService), Problem> {
+        let (mut backend, port) = self.find_backend(ingress, key.clone(), &wanted)?;
+        let service = self.service(&key);
+        let annotations = service
+            .as_ref()
+            .and_then(|service| service.metadata.annotations.as_ref());
+        let settings = ServiceSettings::read(&key, annotations, &port, backend.protocol)?;
+        if let Some(warning) = settings.warning {
+            self.warn(ingress, warning);
+        }
+        backend.protocol = settings.protocol;
+        // Traefik does not read the `targetPort` of such a Service.
+        if let Some(external) = &mut backend.external
+            && let Ok(port) = port.port.try_into()
+        {
+            let host = external.host.clone();
+            *external = Arc::new(External { host, port });
+        }
+        Ok((self.connect(ingress, backend), settings.service))
+    }
+
+    /// Adds a backend to the plan.
+    fn connect(&mut self, object: &Object, backend: Backend) -> Backend {
+        if backend.external.is_none() {
+            self.note(object, Step::Routed(backend.service.clone(), backend.port.clone()));
+        }
+        self.note(object, Step::Connection(backend.clone()));
+        backend
+    }
+
+    /// Returns a backend that is not yet in the plan, and its port in the Service.
+    fn find_backend(&mut self, object: &Object, key: String, wanted: &Port) -> Result<(Backend, ServicePort), Problem> {
         let problem = |what: &str| Problem("BackendNotFound", format!("Service {key} {what}"));
         let no_port = || problem(&format!("has no TCP port {wanted}"));
         let service = self.service(&key);
@@ -103,7 +146,7 @@ impl Translator<'_> {
             .ports
             .entry(key.clone())
             .or_insert_with(|| index(ports))
-            .get(&wanted)
+            .get(wanted)
             .map(|at| &ports[*at]);
         let protocol = port.and_then(|port| port.app_protocol.as_deref());
         let principal = match split_key(&key).0 {
@@ -126,10 +169,7 @@ impl Translator<'_> {
             external: None,
         };
         if spec.type_.as_deref() != Some("ExternalName") {
-            port.ok_or_else(no_port)?;
-            self.note(object, Step::Routed(key, backend.port.clone()));
-            self.note(object, Step::Connection(backend.clone()));
-            return Ok(backend);
+            return Ok((backend, port.ok_or_else(no_port)?.clone()));
         }
         // Gateway API advises against them, because they lead into other namespaces without a ReferenceGrant.
         if object.kind != "Ingress" || self.refuses_external_names {
@@ -138,7 +178,7 @@ impl Translator<'_> {
         let host = spec.external_name.clone().unwrap_or_default();
         values::routable(&host).map_err(|why| problem(&format!("is refused: {why}")))?;
         // Such a Service need not list its ports.
-        let number = match (port.map(|port| (&port.target_port, port.port)), &wanted) {
+        let number = match (port.map(|port| (&port.target_port, port.port)), wanted) {
             (Some((&Some(IntOrString::Int(number @ 1..)), _) | (_, number)), _) | (None, &Port::Number(number)) => {
                 number
             }
@@ -148,8 +188,11 @@ impl Translator<'_> {
             host,
             port: number.try_into().map_err(|_| no_port())?,
         }));
-        self.note(object, Step::Connection(backend.clone()));
-        Ok(backend)
+        let unlisted = || ServicePort {
+            port: number,
+            ..ServicePort::default()
+        };
+        Ok((backend, port.cloned().unwrap_or_else(unlisted)))
     }
 
     /// Asks for a watch on a Secret, if the budget allows it, and returns what it has found so far.

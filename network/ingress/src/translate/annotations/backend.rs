@@ -12,7 +12,11 @@ use std::sync::Arc;
 
 impl<'a> Reader<'a, '_, '_> {
     pub(super) fn timeouts(&mut self) -> Timeouts {
-        let usual = Timeouts::default();
+        let mut usual = Timeouts::default();
+        if self.follows_traefik {
+            // Traefik waits for a response, and on an idle WebSocket, as long as the client does.
+            usual.read = Timeouts::NEVER;
+        }
         Timeouts {
             connect: self.take("proxy-connect-timeout", seconds).unwrap_or(usual.connect),
             send: self.take("proxy-send-timeout", seconds).unwrap_or(usual.send),

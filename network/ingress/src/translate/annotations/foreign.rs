@@ -177,8 +177,8 @@ pub fn guards_service(key: &str, value: &str) -> bool {
     };
     // Kong puts this path before that of each request, which hides the rest of the Service.
     let confines = key == "konghq.com/path" && value != "/";
-    // Traefik puts `service.` before the names that it reads on a Service.
-    let name = name.strip_prefix("service.").unwrap_or(name);
+    // Traefik puts `service.` before the names that it reads on a Service, and ignores their case.
+    let name = name.strip_prefix("service.").unwrap_or(name).to_ascii_lowercase();
     let is_guard = is_controller_domain(domain) && SERVICE_GUARDS.iter().any(|start| name.starts_with(start));
     (confines || is_guard) && !matches!(value, "" | "false" | "off")
 }

@@ -6,6 +6,7 @@ pub mod foreign;
 mod response;
 mod snippet;
 pub mod table;
+pub mod traefik;
 
 use super::config::Defaults;
 use super::ingress::is_acme_solver;
@@ -13,6 +14,7 @@ use super::values::{flag, header_name, host_pattern, list, protocols, require, s
 use super::{Object, Problem, Translator};
 use crate::json::{Fields, Parts};
 use crate::limits::{ANNOTATION_ITEMS_MAX, CONFIG_MAP_HEADERS_BYTES_MAX};
+use crate::routing::EntryPoints;
 use crate::routing::access::HostGuard;
 use crate::routing::pattern::Pattern;
 use crate::routing::rule::{Canary, Filters, HeaderEdits, HttpsRedirect, Location, Rewrite};
@@ -25,6 +27,9 @@ use std::sync::Arc;
 use table::Support;
 
 const PREFIX: &str = "nginx.ingress.kubernetes.io/";
+/// The reasons of Events.
+const INVALID: &str = "InvalidAnnotation";
+const UNSUPPORTED: &str = "UnsupportedAnnotation";
 /// An empty value counts as no annotation, since charts write such. An empty one of these may be a lost guard.
 const NEVER_EMPTY: [&str; 6] = [
     "auth-type",
@@ -34,6 +39,9 @@ const NEVER_EMPTY: [&str; 6] = [
     "allowlist-source-range",
     "whitelist-source-range",
 ];
+
+/// An annotation that is not followed: the reason of its Event, its key, why not, and what becomes of the Ingress.
+type Finding = (&'static str, String, String, Effect);
 
 /// What the annotations of one Ingress ask for.
 pub struct Settings {
@@ -48,6 +56,8 @@ pub struct Settings {
     pub aliases: Vec<String>,
     pub redirects_www: bool,
     pub passes_tls: bool,
+    /// It is set if the Ingress follows Traefik's rules.
+    pub traefik: Option<traefik::Router>,
 }
 
 struct Reader<'a, 't, 'i> {
@@ -58,6 +68,7 @@ struct Reader<'a, 't, 'i> {
     invalid: Vec<(&'a str, String)>,
     /// Whether `auth-url` comes from the settings for all routes.
     uses_global_auth: bool,
+    follows_traefik: bool,
 }
 
 impl Translator<'_> {
@@ -74,6 +85,7 @@ impl Translator<'_> {
             unread,
             invalid: Vec::new(),
             uses_global_auth: false,
+            follows_traefik: traefik::applies_to(ingress),
         }
         .settings()
     }
@@ -115,8 +127,21 @@ impl<'a> Reader<'a, '_, '_> {
             redirects_www: self.is_on("from-to-www-redirect"),
             passes_tls: self.is_on("ssl-passthrough"),
             filters: Arc::default(),
+            traefik: None,
         };
         let mut filters = self.filters();
+        let mut findings = Vec::new();
+        if self.follows_traefik {
+            let (router, of_router) = traefik::Router::from_ingress(self.ingress);
+            if router.entry_points == EntryPoints::Https {
+                filters.https_redirect = HttpsRedirect::Always;
+            }
+            if router.hides_access_log {
+                filters.access_log = Some(false);
+            }
+            settings.traefik = Some(router);
+            findings = of_router;
+        }
         if settings.passes_tls {
             filters
                 .protocols
@@ -133,7 +158,7 @@ impl<'a> Reader<'a, '_, '_> {
                 ));
             }
         }
-        self.report(&mut settings, &mut filters);
+        self.report(&mut settings, &mut filters, findings);
         settings.filters = Arc::new(filters);
         settings
     }
@@ -147,6 +172,7 @@ impl<'a> Reader<'a, '_, '_> {
             https_redirect: match (self.is_on("force-ssl-redirect"), self.take("ssl-redirect", flag)) {
                 (true, _) => HttpsRedirect::Always,
                 (_, Some(false)) => HttpsRedirect::Never,
+                (_, None) if self.follows_traefik => HttpsRedirect::Never,
                 _ => HttpsRedirect::IfHostHasTls,
             },
             access: self.access(),
@@ -179,10 +205,8 @@ impl<'a> Reader<'a, '_, '_> {
     }
 
     /// Warns of everything that is not honoured, and closes the Ingress if that may guard or redirect traffic.
-    fn report(self, settings: &mut Settings, filters: &mut Filters) {
-        const UNSUPPORTED: &str = "UnsupportedAnnotation";
+    fn report(self, settings: &mut Settings, filters: &mut Filters, mut all: Vec<Finding>) {
         let effect = |closes| if closes { Effect::Closes } else { Effect::Ignored };
-        let mut all = Vec::new();
         for (name, why) in self.invalid {
             let (support, values) = table::find(name).unwrap_or((Support::Guard, ""));
             let why = format!(
@@ -190,7 +214,7 @@ impl<'a> Reader<'a, '_, '_> {
                 values.split('|').next().unwrap_or_default()
             );
             all.push((
-                "InvalidAnnotation",
+                INVALID,
                 format!("{PREFIX}{name}"),
                 why,
                 effect(support == Support::Guard),
@@ -223,6 +247,7 @@ impl<'a> Reader<'a, '_, '_> {
                 .split_once('/')
                 .and_then(|(_, name)| annotations?.get(&format!("{PREFIX}{name}")));
             if twin != Some(value)
+                && !(self.follows_traefik && traefik::is_read_on_ingress(key))
                 && let Some(effect) = foreign::effect(key, value.trim(), has_tls)
             {
                 all.push((UNSUPPORTED, key.clone(), "it is for another controller".into(), effect));
