@@ -11,6 +11,10 @@ use tokio_util::sync::CancellationToken;
 
 const CLASS: &str = "keelson.io/load-balancer";
 const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+/// The label of k3s that selects the nodes of load balancers. Once any node has it, only those with `true` serve.
+pub const ENABLE_LABEL: &str = "svccontroller.k3s.cattle.io/enablelb";
+/// Narrows that selection to the nodes with the same value as the Service.
+const POOL_LABEL: &str = "svccontroller.k3s.cattle.io/lbpool";
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const BY_SERVICE: &str = "load-balancer/service";
 
@@ -53,7 +57,7 @@ pub fn service_of(slice: &EndpointSlice) -> Option<String> {
     Some(format!("{}/{name}", slice.metadata.namespace.as_ref()?))
 }
 
-/// Watches EndpointSlicesfor [`endpoint_nodes`].
+/// Watches EndpointSlices for [`endpoint_nodes`].
 pub fn watch_slices(client: &Client, stop: &CancellationToken) -> InformerHandle<EndpointSlice> {
     let slices = keelson_client::node::slices(client, ListParams::default(), stop);
     slices
@@ -62,22 +66,48 @@ pub fn watch_slices(client: &Client, stop: &CancellationToken) -> InformerHandle
     slices
 }
 
-/// The nodes with a ready endpoint of the Service or, if there is none, with a terminating one that still serves.
-pub fn endpoint_nodes(slices: &Store<EndpointSlice>, key: &str) -> BTreeSet<String> {
-    let (mut ready, mut serving) = (BTreeSet::new(), BTreeSet::new());
+/// The nodes that have an endpoint of a Service.
+#[derive(Default)]
+pub struct EndpointNodes {
+    pub ready: BTreeSet<String>,
+    /// With one that is ready, or that is terminating and still serves.
+    pub serving: BTreeSet<String>,
+}
+
+impl EndpointNodes {
+    /// The nodes that should attract new clients: those with a ready endpoint, if there are any.
+    pub fn preferred(&self) -> &BTreeSet<String> {
+        if self.ready.is_empty() {
+            &self.serving
+        } else {
+            &self.ready
+        }
+    }
+}
+
+/// Finds the nodes of the Service `key`.
+pub fn endpoint_nodes(slices: &Store<EndpointSlice>, key: &str) -> EndpointNodes {
+    let mut nodes = EndpointNodes::default();
     for endpoint in slices
         .by_index(BY_SERVICE, key)
         .iter()
         .flat_map(|slice| &slice.endpoints)
     {
         let conditions = endpoint.conditions.clone().unwrap_or_default();
-        if conditions.ready != Some(false) {
-            ready.extend(endpoint.node_name.clone());
-        } else if conditions.serving == Some(true) {
-            serving.extend(endpoint.node_name.clone());
+        let is_ready = conditions.ready != Some(false);
+        if is_ready {
+            nodes.ready.extend(endpoint.node_name.clone());
+        }
+        if is_ready || conditions.serving == Some(true) {
+            nodes.serving.extend(endpoint.node_name.clone());
         }
     }
-    if ready.is_empty() { serving } else { ready }
+    nodes
+}
+
+/// The pool of nodes that a Service requests.
+pub fn pool(service: &Service) -> Option<&str> {
+    service.label(POOL_LABEL).filter(|pool| !pool.is_empty())
 }
 
 /// Watches Nodes, and keeps what [`NodeView`] reads.
@@ -93,12 +123,15 @@ pub fn watch_nodes(client: &Client, params: ListParams, stop: &CancellationToken
 }
 
 /// What matters of a Node. A heartbeat does not change it.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct NodeView {
     /// It is ready and not excluded by its label.
     pub serves: bool,
     pub addresses: Vec<IpAddr>,
     pub reserved: Vec<Port>,
+    /// Whether [`ENABLE_LABEL`] is `true`, if the node has that label.
+    pub is_enabled: Option<bool>,
+    pub pool: Option<String>,
 }
 
 impl NodeView {
@@ -113,6 +146,13 @@ impl NodeView {
             serves: is_ready && !is_excluded && !node.is_deleting(),
             addresses: addresses.filter_map(|address| address.address.parse().ok()).collect(),
             reserved: ports::reserved_by(node),
+            is_enabled: node.label(ENABLE_LABEL).map(|value| value == "true"),
+            pool: node.label(POOL_LABEL).map(String::from),
         }
+    }
+
+    /// Whether its labels select it for a Service of `pool`. That matters only while any node has [`ENABLE_LABEL`].
+    pub fn is_selected(&self, pool: Option<&str>) -> bool {
+        self.is_enabled == Some(true) && (pool.is_none() || pool == self.pool.as_deref())
     }
 }

@@ -15,6 +15,8 @@ pub const SILENCE: Duration = Duration::from_secs(3);
 /// A new candidate listens for this long, to hear a holder once.
 const FIRST_WAIT: Duration = Duration::from_millis(1200);
 const SKEW_MS_MAX: u64 = 800;
+/// How long a holder that has resigned waits for its successor. It exceeds [`SILENCE`] and the largest skew.
+pub const HANDOVER_MAX: Duration = Duration::from_secs(5);
 
 pub struct Election {
     mac: Mac,

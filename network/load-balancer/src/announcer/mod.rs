@@ -13,11 +13,12 @@ mod tests;
 use crate::Task;
 use crate::objects::{self, NodeView, balanced};
 use ipnet::IpNet;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Node, Service};
 use keelson_client::informer::key_of;
-use keelson_client::{Api, Client, Event, Informer, ListParams, WorkQueue};
+use keelson_client::{Api, Client, Event, Informer, ListParams, ObjectExt, WorkQueue};
 use std::collections::HashMap;
 use std::net::IpAddr;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -39,11 +40,11 @@ pub fn run(node_name: String, ranges: Vec<IpNet>, client: Client, stop: Cancella
 #[inline(never)]
 pub fn compete_for(ip: IpAddr, is_inherited: bool) -> Task {
     Box::pin(async move {
-        if is_inherited {
-            let Err(error) = candidate::compete(ip, true).await;
+        let (_always, mut is_eligible) = watch::channel(true);
+        if is_inherited && let Err(error) = candidate::compete(ip, true, &mut is_eligible).await {
             tracing::warn!(%ip, %error, "go on announcing the address");
         }
-        candidate::run(ip).await
+        candidate::run(ip, is_eligible).await
     })
 }
 
@@ -68,6 +69,16 @@ async fn follow(node_name: &str, ranges: &[IpNet], client: Client, stop: Cancell
             store.keys().iter().for_each(|key| changed.add(key.to_string()));
         }
     });
+    let labelled = Informer::<Node>::new(Api::all(client.clone()), ListParams::labels(objects::ENABLE_LABEL))
+        .batched("metadata(labels)")
+        .run(stop.clone());
+    let has_label = |node: &Node| node.label(objects::ENABLE_LABEL).is_some();
+    let (changed, store) = (queue.clone(), services.store());
+    labelled.on_event(move |event| {
+        if !matches!(event, Event::Updated(old, new) if has_label(old) == has_label(new)) {
+            store.keys().iter().for_each(|key| changed.add(key.to_string()));
+        }
+    });
     let slices = objects::watch_slices(&client, &stop);
     let (changed, store) = (queue.clone(), services.store());
     slices.on_event(move |event| {
@@ -75,28 +86,37 @@ async fn follow(node_name: &str, ranges: &[IpNet], client: Client, stop: Cancell
             changed.add(key);
         }
     });
-    tokio::join!(nodes.wait_synced(), slices.wait_synced());
+    tokio::join!(nodes.wait_synced(), labelled.wait_synced(), slices.wait_synced());
 
-    let wanted = |key: &str| -> Option<Vec<IpAddr>> {
+    // The addresses of a Service, and whether this node may announce them.
+    let wanted = |key: &str| -> Option<(Vec<IpAddr>, bool)> {
         let (service, node) = (
             services.store().get(key)?,
             NodeView::of(&*nodes.store().get(node_name)?),
         );
         let has_endpoints = !objects::is_local(balanced(&service)?)
-            || objects::endpoint_nodes(&slices.store(), key).contains(node_name);
+            || objects::endpoint_nodes(&slices.store(), key)
+                .preferred()
+                .contains(node_name);
+        let is_selected =
+            node.is_selected(objects::pool(&service)) || !labelled.store().list().iter().any(|node| has_label(node));
         let mut addresses = objects::ingress_ips(&service);
         addresses.retain(|ip| ranges.iter().any(|range| range.contains(ip)) && !node.addresses.contains(ip));
-        (node.serves && has_endpoints).then_some(addresses)
+        Some((addresses, node.serves && is_selected && has_endpoints))
     };
-    let mut candidates = HashMap::<String, HashMap<IpAddr, AbortHandle>>::new();
+    let mut candidates = HashMap::<String, HashMap<IpAddr, (AbortHandle, watch::Sender<bool>)>>::new();
     while let Some(key) = queue.get().await {
-        let addresses = wanted(&key).unwrap_or_default();
+        let (addresses, is_eligible) = wanted(&key).unwrap_or_default();
         let mut running = candidates.remove(&key).unwrap_or_default();
         running
             .extract_if(|ip, _| !addresses.contains(ip))
-            .for_each(|(_, task)| task.abort());
+            .for_each(|(_, (task, _))| task.abort());
         for ip in addresses {
-            running.entry(ip).or_insert_with(|| tasks.spawn(candidate::run(ip)));
+            let (_, eligibility) = running.entry(ip).or_insert_with(|| {
+                let (sender, receiver) = watch::channel(is_eligible);
+                (tasks.spawn(candidate::run(ip, receiver)), sender)
+            });
+            eligibility.send_replace(is_eligible);
         }
         queue.done(&key);
         if !running.is_empty() {

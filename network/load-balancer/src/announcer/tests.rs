@@ -32,18 +32,29 @@ fn node(client: &Machine, api: &Api, n: usize) -> (Machine, DropGuard) {
     (machine, stop.drop_guard())
 }
 
+fn holds(machine: &Machine, ip: &str) -> bool {
+    let links = machine.run(links::all).unwrap();
+    links.iter().any(|link| link.has(ip.parse().unwrap()))
+}
+
 #[track_caller]
 fn wait_until_holding(machine: &Machine, is_held: bool) {
     for ip in ADDRESSES {
-        let holds = || {
-            machine
-                .run(links::all)
-                .unwrap()
-                .iter()
-                .any(|link| link.has(ip.parse().unwrap()))
-        };
-        eventually(ip, || (holds() == is_held).then_some(()));
+        eventually(ip, || (holds(machine, ip) == is_held).then_some(()));
     }
+}
+
+/// Waits until the addresses have moved. At every moment, one of the machines must have each.
+#[track_caller]
+fn wait_for_handover(from: &Machine, to: &Machine) {
+    eventually("the handover", || {
+        let has_moved = ADDRESSES.map(|ip| {
+            let is_given_up = !holds(from, ip);
+            assert!(!is_given_up || holds(to, ip), "no machine has {ip}");
+            is_given_up
+        });
+        (has_moved == [true; 2]).then_some(())
+    });
 }
 
 #[test]
@@ -100,6 +111,17 @@ fn an_address_has_one_holder_and_moves_when_that_is_cut_off() {
     client.ip("link set port2 master lan");
     wait_until_holding(&second, false);
     wait_until_holding(&first, true);
+
+    // The holder's pod is terminating, and another node has a ready one.
+    endpoints_on(&["n2"]);
+    wait_for_handover(&first, &second);
+    client_learns("02:00:00:00:00:02");
+
+    let labels = json!({"svccontroller.k3s.cattle.io/enablelb": "true"});
+    let status = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+    endpoints_on(&["n1", "n2"]);
+    api.put("nodes", "n1", json!({"metadata": {"labels": labels}, "status": status}));
+    wait_for_handover(&second, &first);
 
     api.remove("services", "web");
     wait_until_holding(&first, false);

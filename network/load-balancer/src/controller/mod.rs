@@ -3,6 +3,8 @@
 mod claims;
 mod nodes;
 mod sync;
+#[cfg(test)]
+mod tests;
 mod write;
 
 pub use write::release_all;

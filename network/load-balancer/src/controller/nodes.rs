@@ -17,6 +17,8 @@ pub struct Nodes {
     serving: BTreeMap<IpAddr, BTreeSet<String>>,
     /// How many nodes use each address and port.
     uses: HashMap<Claim, usize>,
+    /// How many nodes have the label that selects them, with any value.
+    labelled_count: usize,
 }
 
 fn uses(node: &NodeView) -> impl Iterator<Item = Claim> {
@@ -28,6 +30,7 @@ fn uses(node: &NodeView) -> impl Iterator<Item = Claim> {
 impl Nodes {
     pub fn insert(&mut self, name: &str, node: NodeView) {
         self.remove(name);
+        self.labelled_count += usize::from(node.is_enabled.is_some());
         for claim in uses(&node) {
             *self.uses.entry(claim).or_default() += 1;
         }
@@ -39,6 +42,7 @@ impl Nodes {
 
     pub fn remove(&mut self, name: &str) {
         let Some(node) = self.views.remove(name) else { return };
+        self.labelled_count -= usize::from(node.is_enabled.is_some());
         for claim in uses(&node) {
             match self.uses.get_mut(&claim) {
                 Some(count) if *count > 1 => *count -= 1,
@@ -66,7 +70,12 @@ impl Nodes {
     }
 
     /// The addresses for a Service's status, its first family first. `only` limits them to the named nodes.
-    pub fn addresses(&self, spec: &ServiceSpec, only: Option<&BTreeSet<String>>) -> Result<Vec<IpAddr>, String> {
+    pub fn addresses(
+        &self,
+        spec: &ServiceSpec,
+        pool: Option<&str>,
+        only: Option<&BTreeSet<String>>,
+    ) -> Result<Vec<IpAddr>, String> {
         let requested = requested(spec)?;
         if let Some(ip) = requested.filter(|ip| !self.need(&Claim::Address(*ip))) {
             return Err(format!(
@@ -78,13 +87,17 @@ impl Nodes {
             let mut reserved = self.views.get(name).into_iter().flat_map(|view| &view.reserved);
             reserved.any(|port| ports.contains(port))
         };
+        let is_eligible = |name: &String| {
+            let is_selected = || self.views.get(name).is_some_and(|view| view.is_selected(pool));
+            only.is_none_or(|only| only.contains(name)) && (self.labelled_count == 0 || is_selected())
+        };
         let mut addresses = Vec::new();
         for name in spec.ip_families.iter().flatten() {
             let requested = requested.filter(|ip| family(*ip) == name);
             let fitting = self.serving.iter().filter(|(ip, nodes)| {
                 family(**ip) == name
                     && requested.is_none_or(|wanted| wanted == **ip)
-                    && only.is_none_or(|only| !only.is_disjoint(nodes))
+                    && nodes.iter().any(is_eligible)
                     && !nodes.iter().any(needs_a_port)
             });
             addresses.extend(fitting.map(|(ip, _)| *ip).take(ADDRESSES_MAX));
@@ -106,6 +119,7 @@ mod tests {
                 serves: true,
                 addresses: vec![[192, 0, 2, host].into()],
                 reserved: ports.iter().map(|port| Port::new(*port, "TCP")).collect(),
+                ..NodeView::default()
             };
             nodes.insert(name, view);
         }
@@ -119,6 +133,6 @@ mod tests {
             }]),
             ..Default::default()
         };
-        assert_eq!(nodes.addresses(&spec, None), Ok(vec![[192, 0, 2, 1].into()]));
+        assert_eq!(nodes.addresses(&spec, None, None), Ok(vec![[192, 0, 2, 1].into()]));
     }
 }

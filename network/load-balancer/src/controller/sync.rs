@@ -107,7 +107,7 @@ impl Controller {
             self.event(&service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer");
         }
         let decision = self
-            .decide(key, spec)
+            .decide(key, spec, objects::pool(&service))
             .and_then(|(claims, addresses)| check_size(spec, &addresses).map(|()| (claims, addresses)));
         match &decision {
             Ok(_) => drop(self.pending.remove(key)),
@@ -133,7 +133,7 @@ impl Controller {
         Ok(claims)
     }
 
-    fn decide(&self, key: &str, spec: &ServiceSpec) -> Result<(Vec<Claim>, Vec<IpAddr>), String> {
+    fn decide(&self, key: &str, spec: &ServiceSpec, pool: Option<&str>) -> Result<(Vec<Claim>, Vec<IpAddr>), String> {
         let nodes = self.nodes.lock();
         if !self.ranges.is_empty() {
             let addresses = self
@@ -155,8 +155,9 @@ impl Controller {
                 .then(|| self.node_port_user(key, port).or_else(program))
                 .flatten()
         })?;
-        let only = objects::is_local(spec).then(|| objects::endpoint_nodes(&self.slices, key));
-        Ok((claims, nodes.addresses(spec, only.as_ref())?))
+        // The proxy serves only the addresses in the status, so a node stays there until its last pod stops serving.
+        let only = objects::is_local(spec).then(|| objects::endpoint_nodes(&self.slices, key).serving);
+        Ok((claims, nodes.addresses(spec, pool, only.as_ref())?))
     }
 
     fn node_port_user(&self, key: &str, port: &Port) -> Option<String> {
