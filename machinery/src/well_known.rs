@@ -28,6 +28,17 @@ pub const API_SERVING_SIGNER: &str = "kubernetes.io/kube-apiserver-serving";
 /// The namespace of [`removed_node_record`].
 pub const REMOVED_NAMESPACE: &str = "kube-system";
 
+/// The annotation of a [`removed_node_record`] that says when its machine last had a Node or requested a certificate.
+pub const LAST_SEEN: &str = "keelson.io/last-seen";
+/// How far [`LAST_SEEN`] may lag behind, in seconds.
+pub const LAST_SEEN_PRECISION_SECONDS: i64 = 24 * 3600;
+
+/// Whether this is the name of a [`removed_node_record`].
+pub fn is_removed_node_record(name: &str) -> bool {
+    name.strip_prefix("keelson-removed-node")
+        .is_some_and(|rest| rest.starts_with(['.', '-']))
+}
+
 /// The name of the ConfigMap that holds what a deleted Node had.
 pub fn removed_node_record(node: &str) -> String {
     // A longer name leaves no room for the prefix.

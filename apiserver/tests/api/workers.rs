@@ -157,6 +157,49 @@ async fn a_node_that_registers_again_keeps_what_administrators_set() {
 }
 
 #[tokio::test]
+async fn a_record_is_kept_only_for_a_machine_that_may_return() {
+    const RECORD: &str = "/api/v1/namespaces/kube-system/configmaps/keelson-removed-node.worker";
+    const LAST_SEEN: &str = "keelson.io/last-seen";
+    let (c, worker) = start().await;
+    let admin = c.admin();
+    let delete_with_taints = async |keys: &[&str]| {
+        let taints: Value = keys
+            .iter()
+            .map(|key| json!({"key": key, "effect": "NoSchedule"}))
+            .collect();
+        admin.merge(OWN, json!({"spec": {"taints": taints}})).await;
+        admin.delete(OWN).await.ok();
+    };
+    delete_with_taints(&["karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler"]).await;
+    assert_eq!(admin.get(RECORD).await.code, 404);
+
+    worker.create(NODES, json!({"metadata": {"name": "worker"}})).await;
+    delete_with_taints(&["quarantine"]).await;
+    let last_seen = async || admin.get(RECORD).await.ok()["metadata"]["annotations"][LAST_SEEN].take();
+    assert!(last_seen().await.is_string());
+    let long_ago = "2020-01-01T00:00:00Z";
+    admin
+        .merge(RECORD, json!({"metadata": {"annotations": {LAST_SEEN: long_ago}}}))
+        .await;
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut parameters = rcgen::CertificateParams::default();
+    parameters
+        .distinguished_name
+        .push(rcgen::DnType::CommonName, "system:node:worker");
+    let pem = parameters.serialize_request(&key).unwrap().pem().unwrap();
+    let spec = json!({
+        "request": k8s_openapi::ByteString(pem.into()),
+        "signerName": "kubernetes.io/kube-apiserver-client-kubelet",
+        "usages": ["client auth"],
+    });
+    let requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+    worker
+        .create(requests, json!({"metadata": {"name": "renewal"}, "spec": spec}))
+        .await;
+    assert_ne!(last_seen().await, long_ago);
+}
+
+#[tokio::test]
 async fn a_worker_provisions_only_the_claims_that_were_placed_on_it() {
     let (c, worker) = start().await;
     let affinity = |node| {

@@ -6,8 +6,9 @@ use crate::operations::join::access::JOINING;
 use keelson_client::Config;
 use keelson_client::config::Source;
 use keelson_controllers::nodeapprover::{self, Options};
+use std::time::Duration;
 
-pub fn start(ctx: &Context, master: &Master) {
+pub fn start(ctx: &Context, master: &Master, certificate_lifetime: Duration) {
     let admin = ctx.reporting("approver", master.admin.clone());
     let (state, mut trust) = (&ctx.state, Config::new(""));
     trust.ca = Some(Source::File(ctx.keys.ca()));
@@ -19,6 +20,7 @@ pub fn start(ctx: &Context, master: &Master) {
         api_names: state.cluster.api_names(),
         domain: state.cluster.domain().into(),
         joining_group: JOINING.into(),
+        certificate_lifetime,
         trust,
     };
     ctx.keep_on_one_master("approver", "keelson-approver", Standby::Cold, move |leading| {

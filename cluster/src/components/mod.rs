@@ -111,8 +111,9 @@ fn control_plane(ctx: &Context, master: &Master, options: ControlPlaneOptions) {
     let store = datastore::start(ctx, master);
     monitoring::start(ctx, master);
     apiserver::start(ctx, master, options.api, store);
+    let certificate_lifetime = options.controllers.signing.duration;
     controllers::start(ctx, master, options.controllers);
-    approver::start(ctx, master);
+    approver::start(ctx, master, certificate_lifetime);
     load_balancer::start_controller(ctx, master);
     ingress::start_controller(ctx, master);
     scheduler::start(ctx, master, options.scheduler);

@@ -4,6 +4,7 @@
 //! Other requests are left to other approvers. Every master runs this, and the first decision stands.
 
 mod address;
+mod records;
 mod rules;
 
 pub use address::{greeting, greeting_for};
@@ -47,6 +48,8 @@ pub struct Options {
     pub domain: String,
     /// The group of the tokens that may ask for a new node's certificate.
     pub joining_group: String,
+    /// The longest lifetime of the certificates that the cluster issues.
+    pub certificate_lifetime: Duration,
     /// The cluster's CA, and no credentials.
     pub trust: Config,
 }
@@ -62,6 +65,7 @@ struct Approver {
 /// Runs until `stop`.
 pub async fn run(admin: Client, options: Options, stop: CancellationToken) -> Result<()> {
     let resource = gvr("certificates.k8s.io", "v1", "certificatesigningrequests");
+    let expiry = records::expire(admin.clone(), options.certificate_lifetime);
     let requests = DynamicApi::new(admin, resource, None);
     let queue = WorkQueue::<String>::new("node_approver");
     let informer = Informer::dynamic(requests.clone().metadata_only(), ListParams::default()).run(stop.clone());
@@ -77,7 +81,7 @@ pub async fn run(admin: Client, options: Options, stop: CancellationToken) -> Re
         let approver = approver.clone();
         async move { approver.reconcile(&name).await.map(|()| None) }
     });
-    stop.run_until_cancelled(work).await;
+    stop.run_until_cancelled(async { tokio::join!(work, expiry) }).await;
     Ok(())
 }
 

@@ -136,6 +136,7 @@ mod tests {
             api_names: vec!["*.api.example".into(), "2001:db8:0::9".into()],
             domain: "cluster.local".into(),
             joining_group: String::new(),
+            certificate_lifetime: Default::default(),
             trust: keelson_client::Config::new(""),
         };
         let owners = |name: &str| match name {

@@ -121,6 +121,13 @@ impl Plugin for Restriction {
                 format!("node {node:?} was left out of the rotation of the CA: join it again when that has ended");
             return Err(r.forbidden(object, &why));
         }
+        if let Some(node) = worker
+            && r.is("certificates.k8s.io", "certificatesigningrequests", "")
+            && r.operation == Operation::Create
+            && !r.dry_run
+        {
+            return removed::prolong(&self.objects, node).await;
+        }
         let Some(node) = worker.filter(|_| r.resource.group.is_empty()).or(self.event_writer(r)) else {
             return Ok(());
         };

@@ -1,20 +1,29 @@
 //! What administrators have set on a Node outlives its deletion. Certificates cannot be revoked, so a machine can always
-//! register again, but not without its taints. A join by token deletes the record.
+//! register again, but not without its taints. A join by token deletes the record, and so does the node
+//! approver once the machine's last certificate has expired.
 
 use crate::core_object;
 use crate::node::labels::is_kubelets;
+use jiff::Timestamp;
 use keelson_kinds::objects::Objects;
 use keelson_kinds::require;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{entries, items, set, text};
-use keelson_machinery::well_known::{REMOVED_NAMESPACE, removed_node_record};
+use keelson_machinery::well_known::{LAST_SEEN, LAST_SEEN_PRECISION_SECONDS, REMOVED_NAMESPACE, removed_node_record};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 const KEY: &str = "node";
-/// Taints with these prefixes follow the node's conditions, and come and go by themselves.
-const AUTOMATIC_TAINTS: [&str; 2] = ["node.kubernetes.io/", "node.cloudprovider.kubernetes.io/"];
+/// Taints with these prefixes follow the node's conditions, or are set by an autoscaler that is about to delete it.
+const AUTOMATIC_TAINTS: [&str; 6] = [
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "node.cluster.x-k8s.io/",
+    "karpenter.sh/",
+    "ToBeDeletedByClusterAutoscaler",
+    "DeletionCandidateOfClusterAutoscaler",
+];
 
 async fn read(objects: &Arc<dyn Objects>, node: &str) -> Result<Option<Value>, ApiError> {
     core_object(objects, "configmaps", REMOVED_NAMESPACE, &removed_node_record(node)).await
@@ -33,7 +42,8 @@ pub(super) async fn record(objects: &Arc<dyn Objects>, node: &Value, by_itself: 
     }
     let kept = json!({"taints": taints, "labels": labels, "unschedulable": is_cordoned});
     let (kind, name) = (require("", "v1", "configmaps")?, removed_node_record(meta::name(node)));
-    let record = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name},
+    let metadata = json!({"name": name, "annotations": {LAST_SEEN: keelson_machinery::time::format(Timestamp::now())}});
+    let record = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata,
         "data": {KEY: kept.to_string()}});
     let written = match earlier {
         Some(_) => objects.update(kind, REMOVED_NAMESPACE, &name, record).await,
@@ -45,6 +55,22 @@ pub(super) async fn record(objects: &Arc<dyn Objects>, node: &Value, by_itself: 
         written => drop(written?),
     }
     Ok(())
+}
+
+/// Keeps the record of a machine that requests a certificate, which it can do without a Node.
+pub(super) async fn prolong(objects: &Arc<dyn Objects>, node: &str) -> Result<(), ApiError> {
+    let Some(mut record) = read(objects, node).await? else {
+        return Ok(());
+    };
+    let now = Timestamp::now();
+    let last_seen = meta::annotation(&record, LAST_SEEN).and_then(|text| text.parse::<Timestamp>().ok());
+    if last_seen.is_some_and(|time| now.as_second() - time.as_second() < LAST_SEEN_PRECISION_SECONDS) {
+        return Ok(());
+    }
+    record["metadata"]["annotations"][LAST_SEEN] = keelson_machinery::time::format(now).into();
+    let kind = require("", "v1", "configmaps")?;
+    let name = removed_node_record(node);
+    objects.update(kind, REMOVED_NAMESPACE, &name, record).await.map(drop)
 }
 
 /// Gives a Node that registers again what was recorded.
