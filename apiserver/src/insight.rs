@@ -44,6 +44,7 @@ pub async fn start(
     let source = Source {
         api: Arc::downgrade(api),
         storage: api.registry.storage.clone(),
+        pod_ranges: options.pod_ranges.clone(),
     };
     let insight = api
         .insight
@@ -63,6 +64,7 @@ pub async fn start(
 struct Source {
     api: Weak<Api>,
     storage: Arc<dyn Storage>,
+    pod_ranges: Vec<ipnet::IpNet>,
 }
 
 impl Source {
@@ -75,6 +77,10 @@ impl Source {
 impl Cluster for Source {
     fn is_for_tests(&self) -> bool {
         self.api().is_ok_and(|api| api.registry.test_group.get().is_some())
+    }
+
+    fn pod_ranges(&self) -> &[ipnet::IpNet] {
+        &self.pod_ranges
     }
 
     fn kinds(&self) -> Vec<Arc<Kind>> {

@@ -66,6 +66,8 @@ pub trait Cluster: Send + Sync {
     fn store_trouble(&self) -> Option<StoreTrouble>;
     /// Whether this is a test cluster, whose nodes are simulated.
     fn is_for_tests(&self) -> bool;
+    /// See [`Options::pod_ranges`].
+    fn pod_ranges(&self) -> &[ipnet::IpNet];
     /// A client with the rights of the scheduler.
     fn scheduler_client(&self) -> Option<keelson_client::Client>;
 }

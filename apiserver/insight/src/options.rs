@@ -47,6 +47,8 @@ pub struct Options {
     /// Between two evaluations for these receivers.
     pub notify_every: Duration,
     pub explainer: Option<Explainer>,
+    /// The ranges in which the addresses of pods must be. If it is empty, they are not checked.
+    pub pod_ranges: Vec<ipnet::IpNet>,
 }
 
 impl Options {

@@ -1,4 +1,4 @@
-//! Services, Ingresses and NetworkPolicies.
+//! The addresses of pods, Services, Ingresses and NetworkPolicies.
 
 use super::{Layer, PATIENCE_SECONDS, Problem, Subject, Survey, decoder, quote, selector};
 use crate::Result;
@@ -9,6 +9,7 @@ use keelson_machinery::size::Size;
 use keelson_machinery::tree::{is_empty, items, text};
 use serde_json::Value;
 use std::collections::HashSet;
+use std::net::IpAddr;
 
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
@@ -45,7 +46,54 @@ fn isolation(ingress: &Value) -> Option<Problem> {
 }
 
 impl Survey<'_> {
+    /// Finds the pods that another CNI has given addresses which the Service proxy does not take for those of pods.
+    async fn pod_addresses(&mut self) -> Result<()> {
+        let ranges = self.view.unchecked().pod_ranges();
+        if ranges.is_empty() {
+            return Ok(());
+        }
+        let is_outside = |ip: &IpAddr| {
+            let has_family = ranges.iter().any(|range| range.addr().is_ipv4() == ip.is_ipv4());
+            has_family && !ranges.iter().any(|range| range.contains(ip))
+        };
+        // The ranges of Nodes show them too.
+        let shown = if self.view.may_list("", "nodes", "").await {
+            let texts: Vec<String> = ranges.iter().map(ToString::to_string).collect();
+            format!(" ({})", texts.join(", "))
+        } else {
+            String::new()
+        };
+        let decode = decoder("pods", "spec(hostNetwork),status(podIPs)")?;
+        let pods = self.pods.clone();
+        let mut problem = None;
+        for object in pods.iter().filter(|pod| pod.digest.phase() == "Running") {
+            let pod = decode(object);
+            let listed = items(&pod["status"]["podIPs"]).iter();
+            let outside = listed
+                .filter_map(|entry| text(&entry["ip"]).parse().ok())
+                .find(is_outside);
+            let Some(ip) = outside.filter(|_| pod["spec"]["hostNetwork"] != true) else {
+                continue;
+            };
+            let first = || {
+                let example = Subject::new("Pod", &object.meta.namespace, &object.meta.name);
+                let what = format!(
+                    "has given pods addresses outside the cluster's pod ranges{shown}, such as {ip} to {example}. \
+                     Their connections to Services may come from the node's address, which NetworkPolicies then see"
+                );
+                let next = "Set the CNI's address pool to the cluster's pod range, and then recreate these pods";
+                Subject::new("PodNetwork", "", "cni").warning("PodAddressOutsideRanges", what, next)
+            };
+            problem
+                .get_or_insert_with(first)
+                .affects(&super::pods::workload(object), 1);
+        }
+        self.add_network(problem);
+        Ok(())
+    }
+
     pub(super) async fn network(&mut self) -> Result<()> {
+        self.pod_addresses().await?;
         let slices = self.view.list(built_in("endpointslices")?).await?;
         let mut templates = Templates::default();
         let serving = slices

@@ -153,3 +153,40 @@ async fn receivers_hear_of_a_problem_and_of_its_end_across_a_restart() {
         assert_eq!([&post["status"], &post["alerts"][0]["labels"]["name"]], [status, "n"]);
     }
 }
+
+#[tokio::test]
+async fn pods_outside_the_ranges_are_one_problem_for_those_who_may_see_them() {
+    let c = start_with(tempfile::tempdir().unwrap(), |options| {
+        options.insight.pod_ranges = vec!["10.244.0.0/16".parse().unwrap()];
+    })
+    .await;
+    let admin = c.admin();
+    admin.create("/api/v1/nodes", named("Node", "n")).await;
+    set_conditions(&admin, &[("Ready", "True")]).await;
+    for namespace in ["team", "tidy"] {
+        create_namespace(&admin, namespace).await;
+    }
+    for (namespace, name, ip) in [
+        ("default", "private-h-1", "192.168.0.1"),
+        ("team", "web-h-1", "192.168.0.2"),
+        ("tidy", "inside-h-1", "10.244.0.3"),
+        ("tidy", "other-h-1", "fd00::4"),
+    ] {
+        let mut status = ready();
+        status["podIPs"] = json!([{"ip": ip}]);
+        status["podIP"] = ip.into();
+        place(&admin, namespace, name, "n", status).await;
+    }
+    let columns = "/reason /podCount /affected/0/name";
+    shows(&admin, "problems", columns, &["PodAddressOutsideRanges 2 private"]).await;
+    assert!(rows(&admin, "problems", "/message").await[0].contains("(10.244.0.0/16)"));
+    shows(&admin, "namespaces/tidy/problems", columns, &[]).await;
+
+    let tenant = user_with(&c, "team", "tenant", view_rule()).await;
+    shows(&tenant, "problems", columns, &["PodAddressOutsideRanges 1 web"]).await;
+    let message = rows(&tenant, "problems", "/message").await.remove(0);
+    assert!(
+        message.contains("192.168.0.2 to Pod team/web-h-1") && !message.contains("10.244"),
+        "{message}"
+    );
+}

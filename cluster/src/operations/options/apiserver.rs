@@ -132,6 +132,10 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     let authorization_config = options.access.identity.authorization_config.as_deref();
     warnings.extend(authorization_config.and_then(missing_authorizer_warning));
     options.kubelet.serves_resource_metrics = cluster.is_enabled(Part::MetricsServer);
+    // The built-in network assigns only such addresses, and another Service proxy has its own ranges.
+    if !cluster.has_own_cni() && cluster.is_enabled(Part::Proxy) {
+        options.insight.pod_ranges = cluster.pod_ranges();
+    }
     if cluster.options.secrets_encryption && options.encryption.config.is_some() {
         return Err(Failure::new(
             "--secrets-encryption: Secrets are under your own encryption-provider-config; use only one of them",

@@ -79,6 +79,7 @@ impl InsightArgs {
             webhooks: self.problems_webhook,
             notify_every: self.problems_interval,
             explainer: Some(explain),
+            pod_ranges: Vec::new(),
         };
         if options.notify_every < Duration::from_secs(1) {
             return Err(Failure::new("--problems-interval: use at least 1s"));
