@@ -2,11 +2,12 @@
 //! pkg/controlplane/controller/crdregistration).
 //!
 //! Those of built-in group versions are looked after at the start only, so that an administrator may change them; those
-//! of definitions always.
+//! of definitions always, and so are the placeholders of the built-in resource metrics.
 
-use super::{Aggregation, kind};
-use crate::catalogue::{CUSTOM_PRIORITY, Priority};
+use super::{Aggregation, kind, placeholder};
+use crate::catalogue::{COMPUTED_PRIORITY, CUSTOM_PRIORITY, Priority};
 use crate::registry::Registry;
+use crate::resource_metrics;
 use futures::{StreamExt, stream};
 use keelson_api_common::DeleteOptions;
 use keelson_kinds::crd;
@@ -43,6 +44,8 @@ enum Step {
     Update(Value),
     /// The one with this uid.
     Delete(String),
+    /// The placeholder with this resourceVersion. An installer that takes it over keeps its uid.
+    DeletePlaceholder(String),
     /// Say in its status that it is there.
     Mark(Value),
 }
@@ -73,7 +76,30 @@ fn wanted(registry: &Registry) -> BTreeMap<String, Value> {
             add(&kind.group, &kind.version, priority, ON_START);
         }
     }
+    let catalogue = registry.catalogue();
+    let metrics = catalogue.group(resource_metrics::GROUP);
+    let versions = metrics.iter().flat_map(|group| &group.versions);
+    for version in versions.filter(|version| !version.computed.is_empty()) {
+        let mut object = object(resource_metrics::GROUP, &version.name, COMPUTED_PRIORITY, "");
+        object["metadata"]["labels"] = json!({placeholder::LABEL: "true"});
+        all.insert(format!("{}.{}", version.name, resource_metrics::GROUP), object);
+    }
     all
+}
+
+/// The step for an APIService that has the label of a placeholder.
+fn placeholder_step(there: &Value, is_obsolete: bool) -> Step {
+    if !placeholder::is_placeholder(there) {
+        let mut object = there.clone();
+        if let Some(labels) = object["metadata"]["labels"].as_object_mut() {
+            labels.remove(placeholder::LABEL);
+        }
+        return Step::Update(object);
+    }
+    if is_obsolete {
+        return Step::DeletePlaceholder(text(&there["metadata"]["resourceVersion"]).to_owned());
+    }
+    Step::Nothing
 }
 
 impl Own {
@@ -114,10 +140,21 @@ impl Own {
         };
         let mut wanted = wanted(registry);
         let names: BTreeSet<String> = wanted.keys().chain(current.keys()).cloned().collect();
+        let catalogue = registry.catalogue();
+        let has_metrics_server = catalogue
+            .remotes()
+            .any(|remote| remote.group == resource_metrics::GROUP);
         let mut steps = Vec::new();
         for name in names {
             let there = current.get(&name).map(|o| &**o);
-            let step = self.step(&name, wanted.remove(&name), there);
+            let step = match there {
+                Some(there) if there["metadata"]["labels"][placeholder::LABEL].is_string() => {
+                    // While a changed setting is rolled out, another server may still serve the metrics.
+                    let may_delete = has_metrics_server || !self.synced.contains(&name);
+                    placeholder_step(there, may_delete && !wanted.contains_key(&name))
+                }
+                _ => self.step(&name, wanted.remove(&name), there),
+            };
             // Those that are created have their condition already. What else is to be done about one comes first.
             let is_unmarked = |o: &&Value| !o["spec"]["service"].is_object() && !crd::is_true(o, "Available");
             let step = match there.filter(is_unmarked) {
@@ -186,6 +223,13 @@ async fn take(registry: &Arc<Registry>, name: &str, step: Step) -> Result<(), Ap
         Step::Delete(uid) => {
             let options = DeleteOptions {
                 uid: Some(uid),
+                ..DeleteOptions::default()
+            };
+            registry.delete(&ask, &options).await.map(drop)
+        }
+        Step::DeletePlaceholder(version) => {
+            let options = DeleteOptions {
+                resource_version: Some(version),
                 ..DeleteOptions::default()
             };
             registry.delete(&ask, &options).await.map(drop)

@@ -14,6 +14,7 @@ mod ask;
 mod documents;
 mod identity;
 mod local;
+pub mod placeholder;
 mod proxy;
 mod remote;
 mod service;

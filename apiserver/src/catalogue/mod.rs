@@ -3,7 +3,7 @@
 
 mod sources;
 
-pub use sources::{CUSTOM_PRIORITY, Priority, Sources, built_in_priority};
+pub use sources::{COMPUTED_PRIORITY, CUSTOM_PRIORITY, Priority, Sources, built_in_priority};
 
 use crate::aggregation::Remote;
 use keelson_api_common::computed;

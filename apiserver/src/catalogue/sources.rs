@@ -24,7 +24,7 @@ pub const CUSTOM_PRIORITY: Priority = Priority {
 };
 
 /// That of metrics-server. So a definition with the same plural comes first.
-const COMPUTED_PRIORITY: Priority = Priority {
+pub const COMPUTED_PRIORITY: Priority = Priority {
     group: 100,
     version: 100,
 };

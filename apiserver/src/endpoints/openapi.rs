@@ -3,6 +3,7 @@
 use super::document_cache::Kept;
 use super::respond;
 use crate::catalogue::{Catalogue, Version};
+use crate::resource_metrics;
 use http::header::{CACHE_CONTROL, CONTENT_ENCODING, VARY};
 use http::{HeaderMap, HeaderValue, Response};
 use keelson_client::Body;
@@ -56,8 +57,14 @@ fn versions(catalogue: &Catalogue) -> impl Iterator<Item = (String, &str, &Versi
         .groups
         .iter()
         .flat_map(|g| g.versions.iter().map(move |v| (g, v)))
-        .filter(|(_, v)| v.computed.is_empty());
+        .filter(|(g, v)| v.computed.is_empty() || g.name == resource_metrics::GROUP);
     all.map(|(g, v)| (place(&g.name, &v.name), &*g.name, v))
+}
+
+/// The versions of the resource metrics that this server computes.
+fn metrics_versions(catalogue: &Catalogue) -> impl Iterator<Item = &str> {
+    let computed = versions(catalogue).filter(|(.., version)| !version.computed.is_empty());
+    computed.map(|(.., version)| &*version.name)
 }
 
 fn index(catalogue: &Catalogue) -> Value {
@@ -100,13 +107,15 @@ impl Documents {
         let others: Vec<(String, Arc<Part>)> = remotes.filter_map(|r| r.documents().openapi_v2.clone()).collect();
         let tags: Vec<&str> = std::iter::once(kind)
             .chain(others.iter().map(|(tag, _)| tag.as_str()))
+            .chain(metrics_versions(&catalogue))
             .collect();
         let tag = format!("\"{}\"", digest(&catalogue, &tags.join(" "), all_custom(&catalogue)));
         if respond::is_known(headers, &tag) {
             return Ok(respond::tagged(respond::not_modified(), &tag));
         }
         let document = kept.get(&tag, move || {
-            let kinds = described(all_custom(&catalogue));
+            let mut kinds = described(all_custom(&catalogue));
+            kinds.extend(metrics_versions(&catalogue).flat_map(resource_metrics::described_kinds));
             let kinds: Vec<&CustomKind> = kinds.iter().collect();
             let others: Vec<&Part> = others.iter().map(|(_, part)| &**part).collect();
             match proto {
@@ -148,7 +157,11 @@ fn v3(catalogue: &Catalogue, wanted: &str, headers: &HeaderMap) -> Option<Respon
     let (place, group, version) = versions(catalogue).find(|(place, ..)| place == wanted)?;
     let tag = format!("\"{}\"", digest(catalogue, &place, custom(version)));
     let make = || {
-        let kinds = described(custom(version));
+        let kinds = if version.computed.is_empty() {
+            described(custom(version))
+        } else {
+            resource_metrics::described_kinds(&version.name)
+        };
         let kinds: Vec<&CustomKind> = kinds.iter().collect();
         openapi::v3(&catalogue.features, group, &version.name)
             .unwrap_or_else(|| openapi::custom_v3(&catalogue.features, &kinds))

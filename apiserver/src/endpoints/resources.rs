@@ -7,6 +7,7 @@ use keelson_api_common::RequestInfo;
 use keelson_kinds::decode::{Fields, Validation};
 use keelson_upstream::Gate;
 
+use crate::aggregation::placeholder;
 use crate::audit;
 use crate::flow_control::heavy;
 use crate::registry::delete::Deleted;
@@ -146,6 +147,12 @@ impl Call<'_> {
                     subresource: self.read_subresource(),
                     ..self.ask(false)
                 };
+                if placeholder::may_be(&self.resource, &ask.name)
+                    && placeholder::is_hidden_from(self.headers)
+                    && Box::pin(placeholder::stored(&self.api.registry, &ask)).await?.is_some()
+                {
+                    return Err(ask.not_found());
+                }
                 // A read is linearizable in any case; a version that is still to come is waited for, within a bound.
                 let version = self.info.query.text("resourceVersion");
                 if !matches!(version, "" | "0") && self.resource.is_stored() {
@@ -160,6 +167,7 @@ impl Call<'_> {
             }
             "list" => {
                 let mut options = list::options(&self.resource, self.info)?;
+                placeholder::hide_from_selection(&self.resource, self.headers, &mut options.labels);
                 options.include_damaged = list::includes_damaged(self.info, self.wanted);
                 let page = self.api.registry.cacher(&self.resource)?.list(&options).await?;
                 list::respond(&self.resource, page, self.wanted).await

@@ -7,6 +7,7 @@ use super::projections::Numbered;
 use super::resources::Call;
 use super::respond::{self, Direct};
 use super::shared_encodings::SharedEncodings;
+use crate::aggregation::placeholder;
 use crate::cacher::{EventType, Watch, WatchEvent, WatchOptions};
 use crate::flow_control::heavy::{self, Tenant};
 use crate::registry::size;
@@ -244,6 +245,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         wanted.encoding = Encoding::Json;
     }
     let mut options = options(r, info)?;
+    placeholder::hide_from_selection(r, call.headers, &mut options.labels);
     options.include_damaged = super::list::includes_damaged(info, wanted);
     let (cacher, direct) = (registry.cacher(r)?, Direct::new(r, wanted.form));
     let fields = match direct {

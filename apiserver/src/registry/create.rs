@@ -1,6 +1,7 @@
 //! POST.
 
 use super::{Registry, WriteRequest, Written, managed_fields, put_bytes, size};
+use crate::aggregation::placeholder;
 use crate::allocation::Reservation;
 use crate::test_group;
 use keelson_admission::Operation;
@@ -142,10 +143,12 @@ impl Registry {
                 .await
                 .map(Written::Tree);
         }
+        let replaces_placeholder = placeholder::may_be(r, &ask.name) && !placeholder::is_placeholder(&object);
         let bytes = stored::encode(r, object).await?;
         if ask.dry_run {
             let (taken, _) = self.storage.get(&ask.key()).await.map_err(super::storage_error)?;
-            return match taken {
+            let is_placeholder = replaces_placeholder && Box::pin(placeholder::stored(self, ask)).await?.is_some();
+            return match taken.filter(|_| !is_placeholder) {
                 Some(_) => Err(ApiError::already_exists(&r.group, &r.plural, &ask.name)),
                 None => Written::read(r, bytes.into(), 0).await?.into_tree(r).map(|mut o| {
                     meta::unset(&mut o, "resourceVersion");
@@ -156,7 +159,14 @@ impl Registry {
                 }),
             };
         }
-        let written = put_bytes(self, ask, bytes, Default::default(), reservation).await?;
+        let copy = replaces_placeholder.then(|| bytes.clone());
+        let mut written = put_bytes(self, ask, bytes, Default::default(), reservation).await?;
+        if written.is_none()
+            && let Some(bytes) = copy
+            && let Some(current) = Box::pin(placeholder::stored(self, ask)).await?
+        {
+            written = Box::pin(put_bytes(self, ask, bytes, current.base(), reservation)).await?;
+        }
         written.ok_or_else(|| ApiError::already_exists(&r.group, &r.plural, &ask.name))
     }
 }

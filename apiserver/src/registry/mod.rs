@@ -72,7 +72,7 @@ pub struct WriteRequest {
 }
 
 impl WriteRequest {
-    fn not_found(&self) -> ApiError {
+    pub(crate) fn not_found(&self) -> ApiError {
         ApiError::not_found(&self.resource.group, &self.resource.plural, &self.name)
     }
     fn conflict(&self, why: &str) -> ApiError {

@@ -1,11 +1,12 @@
 //! `metrics.k8s.io/v1beta1`: the CPU and memory usage of nodes and pods, read from the kubelets when a client asks.
 //!
-//! No APIService is stored for it, so an installer can create `v1beta1.metrics.k8s.io` without a conflict. While that
+//! Its APIService is a placeholder, which an installer may take over (`aggregation/placeholder.rs`). While that
 //! APIService names a Service, the catalogue sends the requests there.
 //!
 //! Invariants: no kubelet is called and no reading is kept while nobody asks; discovery never depends on a kubelet.
 
 mod reading;
+mod schemas;
 mod scraper;
 
 use crate::cacher::ListOptions;
@@ -19,6 +20,7 @@ use keelson_machinery::quantity::{Format, Quantity};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, resources, time};
 pub use reading::Usage;
+pub use schemas::described_kinds;
 use scraper::Scraper;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};

@@ -1,5 +1,5 @@
 //! The server's own `metrics.k8s.io`, over a kubelet that the test plays.
-use super::harness::{Cluster, Store, TABLE, names};
+use super::harness::{Cluster, Store, TABLE, User, names, until};
 use super::*;
 use http::Response;
 use keelson_client::transport::full;
@@ -131,4 +131,75 @@ async fn an_api_service_takes_over_until_it_is_deleted() {
         .await
         .ok();
     assert_eq!(code().await, 200);
+}
+
+const API_SERVICE: &str = "/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.metrics.k8s.io";
+
+async fn wait_for_placeholder(admin: &User) {
+    until("the placeholder", async || {
+        let response = admin.get(API_SERVICE).await;
+        response.code == 200 && response.ok()["status"]["conditions"][0]["reason"] == "Local"
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_placeholder_is_available_and_makes_way_for_installers() {
+    let c = start().await;
+    let admin = c.admin();
+    let placeholder = admin.get(API_SERVICE).await.ok();
+    let condition = &placeholder["status"]["conditions"][0];
+    assert_eq!(
+        (&condition["type"], &condition["status"]),
+        (&json!("Available"), &json!("True"))
+    );
+    let code_for_helm = async || {
+        let headers = [("user-agent", "Helm/4.2.0")];
+        admin
+            .send(http::Method::GET, API_SERVICE, &headers, Vec::new())
+            .await
+            .code
+    };
+    assert_eq!(code_for_helm().await, 404);
+    let headers = [("user-agent", "Helm/4.2.0")];
+    let listed = admin.send(http::Method::GET, API_SERVICES, &headers, Vec::new()).await;
+    assert!(!names(&listed.ok()).contains(&"v1beta1.metrics.k8s.io"));
+
+    // This is what `kubectl apply` sends.
+    let service = json!({"namespace": "kube-system", "name": "metrics-server"});
+    admin.merge(API_SERVICE, json!({"spec": {"service": service}})).await;
+    until("the end of the label", async || {
+        !admin.get(API_SERVICE).await.ok()["metadata"]["labels"]["keelson.io/placeholder"].is_string()
+    })
+    .await;
+    assert_eq!(admin.get(&format!("{METRICS}/nodes")).await.code, 503);
+    assert_eq!(code_for_helm().await, 200);
+    let mut second = admin.get(API_SERVICE).await.ok();
+    second["metadata"] = json!({"name": "v1beta1.metrics.k8s.io"});
+    assert_eq!(admin.post(API_SERVICES, second.clone()).await.code, 409);
+
+    admin.delete(API_SERVICE).await.ok();
+    wait_for_placeholder(&admin).await;
+    let dry_run = format!("{API_SERVICES}?dryRun=All");
+    assert_eq!(admin.post(&dry_run, second).await.code, 201);
+}
+
+#[tokio::test]
+async fn the_kinds_are_in_the_openapi_documents() {
+    let c = start().await;
+    let admin = c.admin();
+    let index = admin.get("/openapi/v3").await.ok();
+    let url = &index["paths"]["apis/metrics.k8s.io/v1beta1"]["serverRelativeURL"];
+    let version_3 = admin.get(url.as_str().unwrap()).await.ok();
+    let version_2 = admin.get("/openapi/v2").await.ok();
+    for (document, models) in [
+        (&version_3, &version_3["components"]["schemas"]),
+        (&version_2, &version_2["definitions"]),
+    ] {
+        let pods = &document["paths"][format!("{METRICS}/pods")];
+        assert_eq!(pods["get"]["x-kubernetes-group-version-kind"]["kind"], "PodMetrics");
+        assert!(document["paths"][format!("{METRICS}/nodes")]["post"].is_null());
+        let model = &models["io.k8s.metrics.v1beta1.PodMetrics"];
+        assert_eq!(model["properties"]["containers"]["type"], "array");
+    }
 }

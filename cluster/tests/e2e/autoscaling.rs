@@ -73,6 +73,8 @@ fn has_figure(table: &str, unit: &str) -> bool {
 }
 
 fn follows_load(c: &Cluster) {
+    c.kubectl("wait --for=condition=Available apiservice/v1beta1.metrics.k8s.io");
+    c.kubectl("explain podmetrics.containers.usage");
     const REPLICAS: &str = "get deployment worker -o jsonpath={.status.readyReplicas}";
     c.kubectl_with("apply -n autoscaling -f -", MANIFEST);
     prints(c, "top nodes", WAIT, |out| {

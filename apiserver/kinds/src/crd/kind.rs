@@ -39,6 +39,8 @@ pub struct CustomKind {
     pub deprecation: Option<String>,
     /// Nothing new may be made.
     pub is_terminating: bool,
+    /// The server computes the objects, so they can only be read. No definition has such a kind.
+    pub is_read_only: bool,
 }
 
 impl CustomKind {
@@ -71,6 +73,7 @@ impl CustomKind {
                         .collect(),
                     deprecation: deprecation(definition, version),
                     is_terminating: is_true(definition, "Terminating"),
+                    is_read_only: false,
                 }
             })
             .collect()
@@ -85,6 +88,9 @@ impl CustomKind {
 
     /// What can be done with objects: less once the definition goes.
     pub fn verbs(&self) -> &'static [&'static str] {
+        if self.is_read_only {
+            return &["get", "list"];
+        }
         if self.is_terminating {
             return &["delete", "deletecollection", "get", "list", "watch"];
         }
