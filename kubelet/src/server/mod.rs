@@ -8,6 +8,7 @@
 mod answer;
 mod auth;
 mod checkpoint;
+mod configz;
 mod container_logs;
 mod metrics;
 mod pod_logs;
@@ -15,7 +16,6 @@ mod query;
 mod routes;
 mod settings;
 mod spdy;
-mod stats;
 mod streams;
 mod summary;
 mod system_logs;

@@ -3,7 +3,7 @@ use super::answer::{self, Refusal};
 use super::auth::{self, Certificate};
 use super::query::{Query, segments};
 use super::streams::{self, Verb};
-use super::{State, container_logs, metrics, stats, summary, target};
+use super::{State, configz, container_logs, metrics, summary, target};
 use crate::pod::PodExt;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -81,7 +81,6 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
         (_, [first, ..]) if !serving.debugging_handlers && DEBUGGING.contains(first) => {
             Err(disabled("Debug endpoints are disabled."))
         }
-        (&Method::GET, ["configz"]) if serving.configz.is_some() => answer::json(&serving.configz),
         (&Method::GET, ["healthz"] | ["healthz", "ping" | "log" | "syncloop"]) => {
             state.agent.metrics.health.record("healthz", "ping", true);
             Ok(answer::text("ok"))
@@ -99,7 +98,7 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
         }
         (&Method::GET, ["pods"]) => pods(state.pods.list()),
         (&Method::GET, ["runningpods"]) => pods(target::running(&state.agent.cri).await?),
-        (&Method::GET, ["configz"]) => answer::json(&stats::config(&state.agent.options)),
+        (&Method::GET, ["configz"]) => answer::json(&configz::document(&state.agent.options)),
         (&Method::GET, ["metrics"]) => match query.get("component") {
             Some(name) => metrics::component(state, name, accept_header(request.headers())),
             None => Ok(metrics::own(state, accept_header(request.headers())).await),

@@ -29,7 +29,7 @@ pub struct Serving {
     pub tls: keelson_net::tls::Policy,
     /// The certificate may be missing at the start. Handshakes fail until it appears.
     pub certificate_pending: bool,
-    /// The answer of `/configz`, in place of one made from the options.
+    /// The configuration that the options were read from, in the form of `/configz`.
     pub configz: Option<serde_json::Value>,
 }
 

@@ -5,7 +5,7 @@ use crate::host::containerd::Setup;
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_kubelet::{CredentialProvider, Eviction, Options};
-use keelson_standalone::configuration::invalid;
+use keelson_standalone::configuration::{Configuration, invalid};
 use keelson_standalone::kubelet::{KubeletArgs, label, options, taint};
 use keelson_stdx::failure::{Context, Failure, Result};
 use keelson_upstream::Features;
@@ -79,16 +79,17 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     })?;
     let mut warnings = Vec::new();
     let file = state.kubelet_config.as_deref();
-    if file.is_some() || !state.node.kubelet_arg.is_empty() {
-        let args = crate::state::config::arguments::read("kubelet-arg", &state.node.kubelet_arg, FLAGS, &mut warnings)?;
-        warnings.extend(tune(file, &args, &mut options).map_err(|failure| match file {
-            Some(file) => format!(
-                "--kubelet-config {}: {failure} (the flag without a value forgets the file)",
-                file.display()
-            ),
-            None => format!("--kubelet-arg: {failure}"),
-        })?);
-    }
+    let args = crate::state::config::arguments::read("kubelet-arg", &state.node.kubelet_arg, FLAGS, &mut warnings)?;
+    let mut config = tune(file, &args, &mut options).map_err(|failure| match file {
+        Some(file) => format!(
+            "--kubelet-config {}: {failure} (the flag without a value forgets the file)",
+            file.display()
+        ),
+        None => format!("--kubelet-arg: {failure}"),
+    })?;
+    warnings.append(&mut config.warnings);
+    describe_process(state, &mut config);
+    options.serving.configz = Some(config.document());
     let registration = &mut options.registration;
     registration.labels = state
         .node
@@ -118,7 +119,21 @@ pub fn credential_providers(state: &State) -> Result<Vec<CredentialProvider>> {
     })
 }
 
-fn tune(file: Option<&Path>, args: &KubeletArgs, options: &mut Options) -> Result<Vec<String>> {
+/// Sets, for `/configz`, the fields that the process decides and that the kubelet's options do not show.
+fn describe_process(state: &State, config: &mut Configuration) {
+    let cluster = &state.cluster;
+    config.set("rotateCertificates", (!state.is_master()).into());
+    // The process has its own health checks.
+    config.set("healthzPort", 0.into());
+    if !cluster.tls_min_version.is_empty() {
+        config.set("tlsMinVersion", cluster.tls_min_version.as_str().into());
+    }
+    if !cluster.tls_cipher_suites.is_empty() {
+        config.set("tlsCipherSuites", cluster.tls_cipher_suites.clone().into());
+    }
+}
+
+fn tune(file: Option<&Path>, args: &KubeletArgs, options: &mut Options) -> Result<Configuration> {
     let mut config = args.tune(file, options)?;
     let is_owned = |path: &&&str| !TUNABLE.iter().any(|start| path.starts_with(start));
     if let Some(path) = config.given.iter().find(is_owned) {
@@ -136,7 +151,7 @@ fn tune(file: Option<&Path>, args: &KubeletArgs, options: &mut Options) -> Resul
             _ => {}
         }
     }
-    Ok(config.warnings)
+    Ok(config)
 }
 
 /// The label that lists a Node's additional runtimes, separated by dots.
@@ -163,7 +178,7 @@ mod tests {
             &crate::state::config::arguments::from_line(Vec::new())?,
             &mut options,
         )
-        .map(|warnings| (options, warnings))
+        .map(|config| (options, config.warnings))
     }
 
     #[test]
@@ -177,6 +192,16 @@ mod tests {
         assert_eq!([margin(Signal::Memory), margin(Signal::NodeFs)], [1 << 30; 2]);
         assert_eq!((options.fail_swap_on, options.shutdown.total().as_secs()), (false, 30));
         assert!(warnings[0].starts_with("registryPullQPS has no effect"), "{warnings:?}");
+    }
+
+    #[test]
+    fn without_a_file_the_document_has_the_defaults_that_are_in_effect() {
+        let untouched = Options::new("node", [192, 0, 2, 1].into(), "");
+        let mut options = untouched.clone();
+        let args = crate::state::config::arguments::from_line(Vec::new()).unwrap();
+        let document = tune(None, &args, &mut options).unwrap().document();
+        assert_eq!(format!("{options:#?}"), format!("{untouched:#?}"));
+        assert_eq!(document["kubeletconfig"]["shutdownGracePeriod"], "0s");
     }
 
     #[test]
