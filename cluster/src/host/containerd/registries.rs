@@ -15,6 +15,9 @@ use std::path::{Path, PathBuf};
 /// It keeps counting for the registries that the file does not name.
 const MACHINE_DIR: &str = "/etc/containerd/certs.d";
 const ANY: &str = "*";
+/// The name of Docker Hub in images, and the host that serves it.
+const DOCKER_HUB: &str = "docker.io";
+const DOCKER_HUB_API: &str = "registry-1.docker.io";
 
 /// A key without a value is null.
 type Map<T> = Option<BTreeMap<String, Option<T>>>;
@@ -29,7 +32,7 @@ struct File {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Mirror {
-    endpoint: Option<Vec<String>>,
+    endpoint: Option<Vec<Option<String>>>,
     rewrite: Option<BTreeMap<String, String>>,
 }
 
@@ -40,13 +43,21 @@ struct Host {
     tls: Option<Tls>,
 }
 
-#[derive(Default, Deserialize, Serialize)]
+/// Templates leave a key without a value for what is not set.
+fn blank_as_empty<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+#[derive(Default, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields, default)]
 struct Login {
+    #[serde(deserialize_with = "blank_as_empty")]
     username: String,
+    #[serde(deserialize_with = "blank_as_empty")]
     password: String,
+    #[serde(deserialize_with = "blank_as_empty")]
     auth: String,
-    #[serde(alias = "identity_token")]
+    #[serde(alias = "identity_token", deserialize_with = "blank_as_empty")]
     identitytoken: String,
 }
 
@@ -82,10 +93,31 @@ pub fn hosts_dir(layout: &Layout) -> PathBuf {
     layout.run.join("certs.d")
 }
 
-/// The entry of this name, or else that of `*`.
-fn entry<'a, T>(map: &'a Map<T>, name: &str) -> Option<&'a T> {
-    let map = map.as_ref()?;
-    map.get(name).or_else(|| map.get(ANY))?.as_ref()
+/// Returns the entries by the registries' names. A key may also be a URL, or the host that serves Docker Hub.
+fn by_registry<T>(map: Map<T>) -> BTreeMap<String, Option<T>> {
+    let mut entries = BTreeMap::new();
+    for (key, entry) in map.into_iter().flatten() {
+        let host = match key.split_once("://") {
+            Some((_, rest)) => rest.split('/').next().unwrap_or_default(),
+            None => &key,
+        };
+        let name = if host == DOCKER_HUB_API { DOCKER_HUB } else { host };
+        if name == key || !entries.contains_key(name) {
+            entries.insert(name.to_owned(), entry);
+        }
+    }
+    entries
+}
+
+/// Returns the scheme of an endpoint that names none. As in containerd, a registry on this machine has no TLS, unless
+/// it has the port of HTTPS.
+fn default_scheme(endpoint: &str) -> &'static str {
+    let authority = endpoint.split('/').next().unwrap_or_default();
+    let is_plain = authority.rsplit_once(':').is_some_and(|(host, port)| {
+        let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+        port != "443" && (host == "localhost" || address.is_ok_and(|address| address.is_loopback()))
+    });
+    if is_plain { "http" } else { "https" }
 }
 
 /// The prefix that a rule puts before a repository. containerd can do nothing else to a name.
@@ -113,7 +145,13 @@ impl Mirror {
             has_others &= !pattern.trim_start_matches('^').starts_with('(');
         }
         prefixes.extend(has_others.then(String::new));
-        for given in self.endpoint.iter().flatten() {
+        for given in self
+            .endpoint
+            .iter()
+            .flatten()
+            .flatten()
+            .filter(|given| !given.is_empty())
+        {
             let invalid = || {
                 let given = secret::hide(given, secret::url_credentials(given));
                 format!(
@@ -123,7 +161,11 @@ impl Mirror {
             let (scheme, rest) = given
                 .trim_end_matches('/')
                 .split_once("://")
-                .unwrap_or(("https", given.trim_end_matches('/')));
+                .unwrap_or((default_scheme(given), given.trim_end_matches('/')));
+            let rest = match rest.strip_prefix(DOCKER_HUB) {
+                Some(path) if path.is_empty() || path.starts_with('/') => &format!("{DOCKER_HUB_API}{path}"),
+                _ => rest,
+            };
             let root = if rest.contains('/') { "" } else { "/v2" };
             for prefix in &prefixes {
                 let url = format!("{scheme}://{rest}{root}{prefix}")
@@ -185,19 +227,18 @@ impl Registries {
     fn parse(text: &str, path: &Path, only_mirrors: bool) -> Result<Registries, String> {
         let tree = parse_yaml(text)?;
         let file: Option<File> = serde_path_to_error::deserialize(tree).map_err(secret::without_value)?;
-        let (File { mirrors, configs }, mut all) = (file.unwrap_or_default(), Registries::default());
+        let file = file.unwrap_or_default();
+        let mirrors = by_registry(file.mirrors);
+        let configs = by_registry(file.configs);
+        let mut all = Registries::default();
         // containerd matches logins by host, so that of `*` reaches only the hosts that the file names.
         let mut access = |host: &str| {
-            let config = entry(&configs, host);
-            if let Some(login) = config.and_then(|config| config.auth.as_ref()).filter(|_| host != ANY) {
-                all.logins.insert(
-                    if host == "docker.io" {
-                        format!("registry-1.{host}")
-                    } else {
-                        host.into()
-                    },
-                    json!({"auth": login}),
-                );
+            let name = if host == DOCKER_HUB_API { DOCKER_HUB } else { host };
+            let config = configs.get(name).or(configs.get(ANY)).and_then(Option::as_ref);
+            let login = config.and_then(|config| config.auth.as_ref());
+            if let Some(login) = login.filter(|login| host != ANY && **login != Login::default()) {
+                let served_by = if name == DOCKER_HUB { DOCKER_HUB_API } else { name };
+                all.logins.insert(served_by.into(), json!({"auth": login}));
             }
             let lines = config
                 .and_then(|config| Some(config.tls.as_ref()?.lines(path)))
@@ -206,15 +247,20 @@ impl Registries {
                 .map(Option::unwrap_or_default)
                 .map_err(|error| format!("configs.{host}.tls: {error}"))
         };
-        for name in mirrors
-            .iter()
-            .flat_map(BTreeMap::keys)
-            .chain(configs.iter().flat_map(BTreeMap::keys))
-        {
-            if name != ANY && (name.starts_with('.') || name.parse::<http::uri::Authority>().is_err()) {
+        for name in mirrors.keys().chain(configs.keys()) {
+            if name != ANY
+                && (name.starts_with('.') || name.contains('@') || name.parse::<http::uri::Authority>().is_err())
+            {
+                let name = secret::hide(name, secret::url_credentials(name));
                 return Err(format!("{name:?}: name a registry as HOST or HOST:PORT"));
             }
-            let urls = entry(&mirrors, name)
+            // As in k3s, a registry that has settings of its own does not get the mirrors of `*`.
+            let has_settings = |host: &Host| host.auth.is_some() || host.tls.is_some();
+            let is_configured = configs.get(name).and_then(Option::as_ref).is_some_and(has_settings);
+            let urls = mirrors
+                .get(name)
+                .or(mirrors.get(ANY).filter(|_| !is_configured))
+                .and_then(Option::as_ref)
                 .map_or(Ok(Vec::new()), Mirror::urls)
                 .map_err(|error| format!("mirrors.{name}: {error}"))?;
             let (mut head, mut tables) = (access(name)?, String::new());
@@ -231,11 +277,7 @@ impl Registries {
                 }
             }
             // containerd 1.6 ignores a file without the table `host`.
-            if !head.is_empty()
-                || mirrors
-                    .iter()
-                    .any(|all| all.contains_key(name) || all.contains_key(ANY))
-                || configs.iter().any(|all| all.contains_key(ANY))
+            if !head.is_empty() || mirrors.contains_key(name) || mirrors.contains_key(ANY) || configs.contains_key(ANY)
             {
                 all.hosts
                     .insert(name.replace(ANY, "_default"), format!("{head}[host]\n{tables}"));
@@ -302,6 +344,35 @@ mod tests {
                 .contains("m.example")
         );
         assert!(parse("# nothing yet", false).unwrap().hosts.is_empty());
+    }
+
+    #[test]
+    fn a_registry_with_settings_of_its_own_is_reached_directly() {
+        let text = "mirrors: {'*': {endpoint: [m.example]}}\n\
+            configs: {'https://own.example:5000/v2/': {auth: {username: u, password: }}, blank.example: {auth: {username: }}}";
+        let all = parse(text, true).unwrap();
+        assert_eq!(all.hosts["own.example:5000"], "[host]\n");
+        assert_eq!(Vec::from_iter(all.logins.keys()), ["own.example:5000"]);
+        assert_eq!(all.logins["own.example:5000"]["auth"]["password"], "");
+    }
+
+    #[test]
+    fn an_endpoint_is_completed_as_in_k3s() {
+        for (endpoint, url) in [
+            ("localhost:5000", "http://localhost:5000/v2"),
+            ("127.0.0.1:5000/v2/a", "http://127.0.0.1:5000/v2/a"),
+            ("[::1]:5000", "http://[::1]:5000/v2"),
+            ("localhost:443", "https://localhost:443/v2"),
+            ("localhost", "https://localhost/v2"),
+            ("m.example:5000", "https://m.example:5000/v2"),
+            ("https://docker.io", "https://registry-1.docker.io/v2"),
+        ] {
+            let all = parse(&format!("mirrors: {{a: {{endpoint: ['{endpoint}', null]}}}}"), false).unwrap();
+            assert!(
+                all.hosts["a"].contains(&format!("[host.\"{url}\"]")),
+                "{endpoint}: {all:?}"
+            );
+        }
     }
 
     #[test]
