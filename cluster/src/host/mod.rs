@@ -8,6 +8,7 @@ pub mod control;
 pub mod data_directory;
 pub mod handover;
 pub mod images;
+pub mod k3s_files;
 pub mod kernel_settings;
 pub mod kubeconfig;
 pub mod local_nodes;

@@ -92,6 +92,10 @@ impl Layout {
     pub fn applied_manifests(&self) -> PathBuf {
         self.data.join("server/manifests")
     }
+    /// Packaged charts that a HelmChart can name.
+    pub fn static_files(&self) -> PathBuf {
+        self.data.join("server/static")
+    }
     /// Archives and lists of images that the machine imports.
     pub fn image_archives(&self) -> PathBuf {
         self.data.join("agent/images")

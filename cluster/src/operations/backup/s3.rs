@@ -55,7 +55,13 @@ pub fn remember_keys(state: &mut State, variable: impl Fn(&str) -> Option<String
         state.origins.remove(key);
         if stored.is_some() {
             let source = format!("${name}");
-            state.origins.insert(key.into(), Origin { source, in_files: None });
+            state.origins.insert(
+                key.into(),
+                Origin {
+                    source,
+                    ..Origin::default()
+                },
+            );
         }
     }
 }

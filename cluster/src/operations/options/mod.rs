@@ -11,6 +11,7 @@ mod tests;
 
 use crate::host::containerd::Setup;
 use crate::state::State;
+use crate::state::config::etcd_args::EtcdArgs;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Result};
 
@@ -36,6 +37,7 @@ impl ComponentOptions {
         let (mut kubelet, of_kubelet) = kubelet::options(layout, state)?;
         notes.extend(of_api.into_iter().chain(of_kubelet));
         datastore::options(layout, state)?;
+        notes.extend(EtcdArgs::new(state)?.notes());
         let containerd = Setup::load(layout, state)?;
         for name in Setup::without_effect(state) {
             notes.push(format!(

@@ -85,6 +85,23 @@ fn check(layout: &Layout, state: &State) -> Result<()> {
     }
 }
 
+/// Returns a note if WireGuard cannot get its port, which is also the usual one of a machine's own VPN.
+fn wireguard_port_note(state: &State) -> Option<String> {
+    use keelson_pod_network::{links, wireguard::PORT};
+    let is_own = |link: &links::Link| link.name == "keelson-wg" || link.name.starts_with("klw-");
+    let needs_port = state.cluster.has_wireguard() && !links::all().ok()?.iter().any(is_own);
+    let is_taken = || {
+        std::net::UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, PORT))
+            .is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
+    };
+    (needs_port && is_taken()).then(|| {
+        format!(
+            "UDP port {PORT} is taken, so pods cannot reach other nodes through WireGuard: move this machine's own VPN \
+             to another port (`wg show` names it)"
+        )
+    })
+}
+
 /// Returns the components' options, and notes for the user on what takes effect and what does not.
 pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec<String>)> {
     check(layout, state)?;
@@ -101,6 +118,8 @@ pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec
     if let Some(path) = &state.image_credential_provider_config {
         lines.push(format!("image credential providers: {}", path.display()));
     }
+    lines.extend(wireguard_port_note(state));
+    lines.extend(crate::host::k3s_files::notes("/".as_ref(), layout, state));
     ComponentOptions::new(layout, state, &mut lines).map(|settings| (settings, lines))
 }
 

@@ -41,6 +41,13 @@ impl Machine {
         Config::resolve(&Layout::at(self.dir.path()), known, &given, Default::default())
     }
 
+    fn with_variable(&self, known: Option<&State>, text: &str, name: &str, value: &str) -> Result<Config> {
+        self.write("config.yaml", text);
+        let mut given = CommandLine::for_file(Some(self.dir.path().join("config.yaml")));
+        given.k3s_variables = vec![(name.into(), value.into())];
+        Config::resolve(&Layout::at(self.dir.path()), known, &given, Default::default())
+    }
+
     fn start(&mut self, text: impl AsRef<[u8]>, flags: &[&str]) -> Result<BTreeMap<&'static str, Value>> {
         let state = plan::state(Some(&self.state), &self.resolve(Some(&self.state), text, flags)?, true)?;
         self.state = State::parse(&serde_json::to_vec(&state).unwrap())?;
@@ -74,6 +81,7 @@ fn sample(setting: &Setting) -> (&'static str, Effect) {
         "selinux"
         | "console"
         | "disable-default-registry-endpoint"
+        | "disable-helm-controller"
         | "vxlan"
         | "pod-network-external-ip"
         | "secrets-encryption"
@@ -307,6 +315,9 @@ fn every_key_of_k3s_acts_or_is_named() {
         machine.write("secret", "s\r\n");
         let value = match verdict {
             k3s::Verdict::FileOf(_) => "secret",
+            _ if name == "disable-selinux" => "false",
+            // Only a new cluster can have it.
+            _ if name == "no-flannel" => continue,
             k3s::Verdict::Sets(rows) => rows[0][0],
             _ => "true",
         };
@@ -323,6 +334,115 @@ fn every_key_of_k3s_acts_or_is_named() {
             Ok(config) => assert!(config.notes[0].starts_with(name)),
         }
     }
+}
+
+#[test]
+fn every_name_of_k3s_acts_or_is_reported_and_only_a_harmful_one_stops_the_start() {
+    for row in include_str!("k3s_names.txt")
+        .lines()
+        .filter(|row| !row.starts_with('#'))
+    {
+        let columns: Vec<&str> = row.split(' ').collect();
+        let [verdict, key, value, other_forms @ ..] = &columns[..] else {
+            panic!("{row}")
+        };
+        let machine = Machine::new();
+        machine.write("secret", "secret");
+        let value = value.replace("FILE", &format!("{}/secret", machine.dir.path().display()));
+        let flag = format!("--{key}={value}");
+        let mut outcomes = vec![
+            machine.resolve(None, format!("{key}: '{value}'"), &[]),
+            machine.resolve(None, "", &[&flag]),
+            machine.resolve(None, "", &[&flag, &flag]),
+        ];
+        for form in other_forms {
+            if let Some(letter) = form.strip_prefix('-') {
+                outcomes.push(machine.resolve(None, "", &[form, &value]));
+                outcomes.push(machine.resolve(None, format!("{letter}: '{value}'"), &[]));
+            } else {
+                outcomes.push(machine.with_variable(None, "", form, &value));
+            }
+        }
+        for outcome in outcomes {
+            match outcome {
+                Err(error) => assert!(
+                    *verdict == "stops" && error.to_string().contains("not supported: "),
+                    "{row}: {error}"
+                ),
+                Ok(config) => {
+                    let is_reported = config.notes.iter().any(|note| note.starts_with(key));
+                    assert!(
+                        *verdict == "starts" && (is_reported || !config.origins.is_empty()),
+                        "{row}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_variable_of_k3s_yields_to_files_and_changes_no_existing_machine() {
+    let machine = Machine::new();
+    let token = |known, file| {
+        let config = machine.with_variable(known, file, "K3S_TOKEN", "of-variable").unwrap();
+        let token = config.settings.token.flatten();
+        (token.map(|token| token.expose().to_owned()), config.notes.len())
+    };
+    assert_eq!(token(None, ""), (Some("of-variable".into()), 0));
+    assert_eq!(token(None, "token: of-file"), (Some("of-file".into()), 0));
+    assert_eq!(token(Some(&machine.state), ""), (None, 1));
+    let unknown = machine.with_variable(None, "", "K3S_OTHER", "1").unwrap();
+    assert_eq!(unknown.notes, ["$K3S_OTHER has no effect"]);
+}
+
+#[test]
+fn a_flag_adds_to_a_list_in_the_files_also_at_later_starts() {
+    let mut machine = Machine::new();
+    let file = "node-taint: ['a=b:NoExecute']\ndisable: [traefik, flannel]\ntls-san: [a.example]";
+    let flags = [
+        "--node-taint=c=d:NoSchedule",
+        "--disable=servicelb",
+        "--tls-san=b.example",
+    ];
+    let mut lists = |file: &str, flags: &[&str]| {
+        let set = machine.start(file, flags).unwrap();
+        json!(["node-taint", "disable", "tls-san"].map(|key| &set[key]))
+    };
+    let both = json!([
+        ["a=b:NoExecute", "c=d:NoSchedule"],
+        ["ingress", "load-balancer"],
+        ["a.example", "b.example"]
+    ]);
+    assert_eq!(lists(file, &flags), both);
+    assert_eq!(lists(file, &[]), both);
+    assert_eq!(lists(file, &[]), both);
+    assert_eq!(
+        lists("", &[]),
+        json!([["c=d:NoSchedule"], ["load-balancer"], ["b.example"]])
+    );
+    assert_eq!(lists(file, &flags)[1], both[1]);
+    assert_eq!(lists(file, &["--disable"])[1], json!([]));
+    assert_eq!(lists(file, &[])[1], json!(["ingress"]));
+
+    let replaced = machine.resolve(None, "node-external-ip: 192.0.2.8", &["--node-external-ip=192.0.2.9"]);
+    assert!(replaced.unwrap().notes[0].ends_with("drops 192.0.2.8)"));
+    let set = machine.start("kubelet-arg: [node-labels=a=1]", &["--kubelet-arg=node-labels+=b=2"]);
+    assert_eq!(
+        set.unwrap()["kubelet-arg"],
+        json!(["node-labels=a=1", "node-labels=b=2"])
+    );
+}
+
+#[test]
+fn disabling_a_manifest_by_its_name_is_refused_until_it_is_skipped() {
+    let machine = Machine::new();
+    std::fs::create_dir_all(Layout::at(machine.dir.path()).applied_manifests()).unwrap();
+    machine.write("data/server/manifests/shop.yaml", "");
+    let error = machine.resolve(None, "disable: shop", &[]).err().unwrap();
+    assert!(error.to_string().ends_with("shop.yaml.skip"), "{error}");
+    machine.write("data/server/manifests/shop.yaml.skip", "");
+    assert_eq!(machine.resolve(None, "disable: shop", &[]).unwrap().notes.len(), 1);
 }
 
 #[test]

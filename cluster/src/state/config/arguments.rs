@@ -6,17 +6,22 @@ use clap::{Args, Command, ValueHint};
 use keelson_stdx::failure::{Context, Failure, Result};
 use keelson_stdx::secret;
 
-const ONE_LOG: &str = "all components share one log; see `keelson log-level` and --logging-format";
+/// Why no component has a flag for its log.
+pub const ONE_LOG: &str = "all components share one log; see `keelson log-level` and --logging-format";
 const IN_PROCESS: &str = "the component runs inside the cluster's process";
 /// The flags that are accepted without effect, each with the reason. They are common in the files of other
 /// distributions.
-const IDLE: [(&str, &str); 7] = [
+const IDLE: [(&str, &str); 8] = [
     ("emulated-version", "see `keelson upgrade --kubernetes`"),
     ("v", ONE_LOG),
     ("logging-format", ONE_LOG),
     ("kube-api-qps", IN_PROCESS),
     ("kube-api-burst", IN_PROCESS),
     ("bind-address", "the ports of metrics follow `disable: [metrics-ports]`"),
+    (
+        "leader-elect",
+        "Leases are used whenever there are several control-plane nodes",
+    ),
     ("proxy-mode", "Services always use nftables"),
 ];
 
@@ -45,11 +50,16 @@ fn command<A: Args>() -> Command {
     A::augment_args(Command::new("component").no_binary_name(true))
 }
 
-/// Returns the name in `NAME`, `NAME=VALUE` or `NAME-`.
+/// Returns the name in `NAME`, `NAME=VALUE`, `NAME+=VALUE`, `NAME-=VALUE` or `NAME-`.
 pub fn name_of(arg: &str) -> &str {
     let arg = arg.trim_start_matches('-');
-    arg.split_once('=')
-        .map_or(arg.strip_suffix('-').unwrap_or(arg), |(name, _)| name)
+    let name = arg.split_once('=').map_or(arg, |(name, _)| name);
+    name.strip_suffix(['+', '-']).unwrap_or(name)
+}
+
+/// Returns whether a flag adds to the earlier values of its name. k3s writes that as `NAME+=VALUE` or `NAME-=VALUE`.
+pub fn is_addition(arg: &str) -> bool {
+    arg.split_once('=').is_some_and(|(name, _)| name.ends_with(['+', '-']))
 }
 
 /// Returns the part of `NAME=VALUE` that must not be shown: the credentials in a URL, and the path of a receiver of
@@ -88,7 +98,8 @@ pub fn parse<A: Args>(text: &str) -> Result<String, String> {
             "{name}={}",
             std::path::absolute(path).map_err(|e| e.to_string())?.display()
         )),
-        _ => Ok(arg.to_owned()),
+        Some((_, value)) => Ok(format!("{name}={value}")),
+        None => Ok(arg.to_owned()),
     }
 }
 

@@ -5,7 +5,7 @@ use super::k3s::{self, Verdict};
 use super::layer::{Entry, Layer};
 use super::setting::{self, Setting};
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 use std::path::{Path, PathBuf};
 
 /// The settings and the configuration file that a command line names.
@@ -13,14 +13,16 @@ use std::path::{Path, PathBuf};
 pub struct CommandLine {
     pub(super) layer: Layer,
     pub(super) file: Option<Option<PathBuf>>,
+    /// The names and values of the command's [variables of k3s](super::k3s_variables).
+    pub k3s_variables: Vec<(String, String)>,
 }
 
 impl CommandLine {
     /// Returns a command line that has only `--config`, if there is a file.
     pub fn for_file(file: Option<PathBuf>) -> CommandLine {
         CommandLine {
-            layer: Layer::new(),
             file: file.map(Some),
+            ..CommandLine::default()
         }
     }
 
@@ -43,8 +45,8 @@ impl CommandLine {
     /// Returns this command line, with `file` in place of the machine's usual file if it names none.
     pub fn or_file(&self, file: &Path) -> CommandLine {
         CommandLine {
-            layer: self.layer.clone(),
             file: Some(Some(self.file().unwrap_or(file).to_owned())),
+            ..self.clone()
         }
     }
 
@@ -86,6 +88,18 @@ fn setting_of(flag: &Arg) -> Option<&'static Setting> {
     }
 }
 
+/// Gives a flag its short form from k3s, and lets a repeated flag of one value override itself, as it does there.
+fn as_in_k3s(mut flag: Arg) -> Arg {
+    let id = flag.get_id().clone();
+    if let Some((short, _)) = k3s::SHORT_FLAGS.iter().find(|(_, long)| id == *long) {
+        flag = flag.short_alias(*short);
+    }
+    if matches!(flag.get_action(), ArgAction::Append) {
+        return flag;
+    }
+    flag.overrides_with(id)
+}
+
 impl Args for CommandLine {
     fn augment_args(command: Command) -> Command {
         let file = Arg::new("config")
@@ -102,13 +116,15 @@ impl Args for CommandLine {
                 Verdict::FileOf(key) => flag
                     .value_name("FILE")
                     .help_heading(setting::find(key).map(|setting| setting.scope.heading())),
+                _ if name.ends_with("-arg") => flag.hide(true).allow_hyphen_values(true),
                 _ => flag.hide(true).num_args(0..=1).default_missing_value("true"),
             }
         });
-        command
-            .arg(file)
-            .args(setting::all().map(Setting::documented_flag))
-            .args(of_k3s)
+        let all = [file]
+            .into_iter()
+            .chain(setting::all().map(Setting::documented_flag))
+            .chain(of_k3s);
+        command.args(all.map(as_in_k3s))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -139,6 +155,7 @@ impl FromArgMatches for CommandLine {
         Ok(CommandLine {
             layer: layer.collect(),
             file: is_given("config").then(|| matches.get_one("config").cloned()),
+            k3s_variables: Vec::new(),
         })
     }
 

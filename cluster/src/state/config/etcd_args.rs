@@ -17,9 +17,43 @@ pub struct EtcdArgs {
     pub max_request_bytes: Option<u32>,
     #[arg(long, value_parser = clap::value_parser!(u16).range(128..))]
     pub max_txn_ops: Option<u16>,
+    #[arg(long, hide = true)]
+    listen_metrics_urls: Option<String>,
+    #[arg(long, hide = true)]
+    auto_compaction_mode: Option<String>,
+    #[arg(long, hide = true)]
+    auto_compaction_retention: Option<String>,
+    #[arg(long, hide = true)]
+    snapshot_count: Option<String>,
+    #[arg(long, hide = true)]
+    log_level: Option<String>,
 }
 
 impl EtcdArgs {
+    /// Returns a note for each given flag that is accepted without effect.
+    pub fn notes(&self) -> Vec<String> {
+        let compaction = "the API server compacts the datastore";
+        let flags = [
+            (
+                "listen-metrics-urls",
+                &self.listen_metrics_urls,
+                "the ports of metrics follow `disable: [metrics-ports]`",
+            ),
+            ("auto-compaction-mode", &self.auto_compaction_mode, compaction),
+            ("auto-compaction-retention", &self.auto_compaction_retention, compaction),
+            (
+                "snapshot-count",
+                &self.snapshot_count,
+                "the datastore shortens its log by itself",
+            ),
+            ("log-level", &self.log_level, super::arguments::ONE_LOG),
+        ];
+        let given = flags.into_iter().filter(|(_, value, _)| value.is_some());
+        given
+            .map(|(name, _, why)| format!("--etcd-arg {name} has no effect: {why}"))
+            .collect()
+    }
+
     /// Parses this node's `--etcd-arg` flags.
     pub fn new(state: &State) -> Result<EtcdArgs> {
         crate::state::config::arguments::read("etcd-arg", &state.master.etcd_arg, "", &mut Vec::new())

@@ -35,10 +35,15 @@ pub const KEYS: &[(&str, Verdict)] = &[
         ]),
     ),
     ("etcd-disable-snapshots", Sets(&[["true", "snapshot-interval", "0"]])),
+    ("no-flannel", Sets(&[["true", "pod-network", "none"]])),
+    (
+        "disable-selinux",
+        Sets(&[["true", "selinux", "false"], ["false", "selinux", "true"]]),
+    ),
     ("cluster-init", Idle("every cluster can take further masters")),
     (
-        "disable-cloud-controller disable-helm-controller",
-        Idle("that controller is not built in"),
+        "disable-cloud-controller kube-cloud-controller-manager-arg kube-cloud-controller-arg",
+        Idle("no cloud controller is built in"),
     ),
     (
         "egress-selector-mode",
@@ -62,10 +67,41 @@ pub const KEYS: &[(&str, Verdict)] = &[
     ("secrets-encryption-provider", Idle("new values always use secretbox")),
     (
         "debug v vmodule log alsologtostderr enable-pprof",
-        Refused("use `keelson log-level debug` or KEELSON_LOG, and `keelson logs`"),
+        Idle("use `keelson log-level debug` or KEELSON_LOG, and `keelson logs`"),
     ),
     (
-        "datastore-endpoint datastore-cafile datastore-certfile datastore-keyfile kine-tls",
+        "helm-job-image helm-controller-arg",
+        Idle("the built-in controller runs the machine's `helm`, and no Jobs"),
+    ),
+    (
+        "embedded-registry",
+        Idle("nodes do not share images; name a mirror in registries.yaml, or put archives into agent/images"),
+    ),
+    (
+        "pause-image system-default-registry airgap-extra-registry",
+        Idle("Keelson pulls no images of its own"),
+    ),
+    (
+        "lb-server-port disable-apiserver-lb",
+        Idle("a worker chooses a control-plane node by itself, and falls back to `server`"),
+    ),
+    ("kine-tls", Idle("the datastore always uses TLS")),
+    (
+        "tls-san-security",
+        Idle("the certificate never learns names from clients; list them in `tls-san`"),
+    ),
+    (
+        "etcd-snapshot-name",
+        Idle("backups are named after their node; use `etcd-s3-folder`"),
+    ),
+    (
+        "protect-kernel-defaults",
+        Idle("the kubelet sets the kernel's values that differ from those it needs, and does not stop"),
+    ),
+    ("no-deploy", Refused("use `disable`")),
+    ("cluster-secret", Refused("use `token`")),
+    (
+        "datastore-endpoint datastore-cafile datastore-certfile datastore-keyfile",
         Refused("the datastore is built in; use three masters, and `keelson import` for the data"),
     ),
     (
@@ -85,22 +121,6 @@ pub const KEYS: &[(&str, Verdict)] = &[
         Refused("a master runs every component; keep pods off it with `node-taint`"),
     ),
     (
-        "kube-cloud-controller-manager-arg",
-        Refused("deploy your cloud's controller, with `kubelet-arg: [cloud-provider=external]`"),
-    ),
-    (
-        "helm-job-image helm-controller-arg",
-        Refused("install charts with Helm, or deploy helm-controller"),
-    ),
-    (
-        "embedded-registry system-default-registry airgap-extra-registry",
-        Refused("name a mirror in registries.yaml, or put archives into agent/images"),
-    ),
-    (
-        "pause-image",
-        Refused("remove it; the pause image is built on each machine"),
-    ),
-    (
         "flannel-conf flannel-cni-conf",
         Refused("use `pod-network: none`, and deploy flannel"),
     ),
@@ -108,41 +128,34 @@ pub const KEYS: &[(&str, Verdict)] = &[
         "vpn-auth vpn-auth-file",
         Refused("use `pod-network: wireguard`, or name the VPN's link in `node-interface`"),
     ),
-    (
-        "lb-server-port supervisor-port apiserver-port",
-        Refused("use `api-port`"),
-    ),
+    ("supervisor-port apiserver-port", Refused("use `api-port`")),
     ("apiserver-bind-address", Refused("use `bind-address`")),
     ("advertise-port", Refused("the advertised port is `api-port`")),
-    (
-        "disable-apiserver-lb",
-        Refused("remove it; a worker falls back to `server` when it reaches no master directly"),
-    ),
-    (
-        "tls-san-security",
-        Idle("the certificate never learns names from clients; list them in `tls-san`"),
-    ),
     ("with-node-id", Refused("give each machine its own `node-name`")),
     (
         "node-internal-dns node-external-dns",
         Refused("use `node-ip` and `node-external-ip`"),
     ),
     (
-        "etcd-snapshot-name",
-        Refused("backups are named after their master; use `etcd-s3-folder`"),
-    ),
-    (
         "nonroot-devices",
         Refused("set device_ownership_from_security_context in a file of containerd.d"),
-    ),
-    (
-        "protect-kernel-defaults",
-        Refused("remove it; values that are as the kubelet needs them are left alone"),
     ),
     (
         "rootless",
         Refused("Keelson runs as root; pods can have `hostUsers: false`"),
     ),
+];
+
+/// The short forms of flags. k3s also takes them as keys.
+pub const SHORT_FLAGS: [(char, &str); 8] = [
+    ('c', "config"),
+    ('d', "data-dir"),
+    ('i', "node-ip"),
+    ('l', "log"),
+    ('o', "write-kubeconfig"),
+    ('s', "server"),
+    ('t', "token"),
+    ('v', "v"),
 ];
 
 /// All names, with their verdicts.

@@ -2,8 +2,8 @@
 
 use super::k3s::{self, Verdict};
 use super::setting::{self, Form};
-use crate::state::data;
-use clap::ArgAction;
+use crate::state::{Part, data};
+use clap::{ArgAction, ValueEnum};
 use keelson_machinery::tree::entries;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
@@ -74,6 +74,9 @@ pub fn from_files(file: &Path, is_named: bool) -> Result<Layer> {
 
 fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(), String> {
     let name = written.trim_end_matches('+');
+    let appends = name != written;
+    let long_form = k3s::SHORT_FLAGS.iter().find(|(short, _)| name.chars().eq([*short]));
+    let name = long_form.map_or(name, |(_, long)| long);
     let setting = setting::find(name);
     if ["nodes", "publish"].contains(&name) {
         return Err(format!("this is only a flag: use `keelson up --{name}`"));
@@ -108,7 +111,7 @@ fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(
         .filter(|item| !item.is_null() && *item != "")
         .map(convert)
         .collect::<Result<Vec<_>, &str>>()?;
-    let mut entry = layer.remove(key).filter(|_| name != written).unwrap_or_default();
+    let mut entry = layer.remove(key).filter(|_| appends).unwrap_or_default();
     entry.values.extend(values);
     entry.source += &format!("{}{}", if entry.source.is_empty() { "" } else { ", " }, file.display());
     if form == Some(Form::Joined) && !entry.values.is_empty() {
@@ -120,6 +123,33 @@ fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(
     }
     if !entry.values.is_empty() || value.is_array() {
         layer.insert(key.to_owned(), entry);
+    }
+    Ok(())
+}
+
+/// Removes the names from `disable` that are no built-in parts. k3s takes any name there, and skips the manifest that
+/// has it.
+pub fn remove_unknown_parts(layer: &mut Layer, manifests: &Path, notes: &mut Vec<String>) -> Result<()> {
+    let Some(Entry { values, source }) = layer.get_mut("disable") else {
+        return Ok(());
+    };
+    let is_part = |name: &&str| Part::from_str(name, false).is_ok();
+    let names = || values.iter().flat_map(|value| value.split(',')).map(str::trim);
+    for name in names().filter(|name| !name.is_empty() && !is_part(name)) {
+        let has_name = |file: &PathBuf| file.file_stem().is_some_and(|stem| stem == name);
+        let is_applied = |file: &PathBuf| !file.with_added_extension("skip").exists();
+        if let Some(file) = data::entries(manifests).into_iter().filter(has_name).find(is_applied) {
+            return Err(Failure::new(format!(
+                "{source}: disable: {name} is no built-in part; to skip that manifest, create {}.skip",
+                file.display()
+            )));
+        }
+        notes.push(format!(
+            "disable: {name} has no effect: it is none of the built-in parts, which `keelson up --help` lists"
+        ));
+    }
+    if !names().all(|name| is_part(&name)) || values.iter().any(|value| value.contains(' ')) {
+        *values = names().filter(is_part).map(str::to_owned).collect();
     }
     Ok(())
 }

@@ -10,7 +10,9 @@ mod command_line;
 mod declare;
 pub mod etcd_args;
 pub mod k3s;
+mod k3s_variables;
 mod layer;
+mod lists;
 pub mod parsers;
 pub mod setting;
 pub mod shown_flags;
@@ -67,6 +69,9 @@ pub struct Origin {
     /// What the files said of the key, if they had it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_files: Option<Vec<String>>,
+    /// What a flag has added to the list in the files. Later starts add it too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added_by_flag: Vec<String>,
 }
 
 /// The settings of one start.
@@ -99,11 +104,78 @@ fn variable(names: &[&str]) -> Option<Entry> {
     })
 }
 
+/// The checked values of the files and of the command line, under Keelson's own keys.
+struct Sources {
+    /// The file, unless it is the usual one.
+    file: Option<PathBuf>,
+    files: Layer,
+    line: Layer,
+    /// What flags have added to each list in the files.
+    added_by_flags: BTreeMap<String, Vec<String>>,
+}
+
+impl Sources {
+    fn read(
+        layout: &Layout,
+        known: Option<&State>,
+        command_line: &CommandLine,
+        notes: &mut Vec<String>,
+    ) -> Result<Sources> {
+        let variables = &command_line.k3s_variables;
+        let file = command_line.file.clone().unwrap_or_else(|| match known {
+            Some(known) => known.config.clone(),
+            None => {
+                let (_, path) = variables.iter().find(|(name, _)| name == k3s_variables::CONFIG_FILE)?;
+                std::path::absolute(path).ok()
+            }
+        });
+        let mut files = layer::from_files(&file.clone().unwrap_or_else(|| usual_file(layout)), file.is_some())?;
+        let mut line = command_line.layer.clone();
+        for (key, entry) in k3s_variables::to_layer(variables, known.is_none(), notes) {
+            // A secret and its file are one setting.
+            let is_given = |other: &String| other.trim_end_matches("-file") == key.trim_end_matches("-file");
+            if !files.keys().chain(command_line.layer.keys()).any(is_given) {
+                line.insert(key, entry);
+            }
+        }
+        if known.is_some_and(|known| !known.is_master()) {
+            // It may have been deleted after the join.
+            files.retain(|key, entry| {
+                key != "token-file" || entry.values.iter().all(|path| std::path::Path::new(path).exists())
+            });
+        }
+        for layer in [&mut files, &mut line] {
+            layer::remove_unknown_parts(layer, &layout.applied_manifests(), notes)?;
+        }
+        layer::translate(&mut files, &[], notes)?;
+        let added_by_flags = lists::combine(&mut files, &mut line, known);
+        let remembered =
+            || keelson_machinery::tree::strings(&serde_json::json!(known.map(|known| &known.cluster.disabled)));
+        let disabled = files
+            .get("disable")
+            .map_or_else(remembered, |entry| entry.values.clone());
+        layer::translate(&mut line, &disabled, notes)?;
+        for (key, entry) in files.iter().chain(&line) {
+            if let Some(setting) = setting::find(key) {
+                let checked = setting.set(&mut Settings::default(), &entry.values);
+                checked.context(|| format!("{}: {key}", entry.source))?;
+            }
+        }
+        Ok(Sources {
+            file,
+            files,
+            line,
+            added_by_flags,
+        })
+    }
+}
+
 impl Config {
     /// Reads all sources, and links the data directory into place. The proxies of a service are those of its own file,
     /// so they are not remembered.
     pub fn load(layout: &Layout, command_line: &CommandLine, is_service: bool) -> Result<Config> {
         let mut command_line = command_line.clone();
+        command_line.k3s_variables = k3s_variables::from_environment();
         let mut ambient = Layer::new();
         for (key, name) in [("server", "KEELSON_URL"), ("token", "KEELSON_TOKEN")] {
             if let Some(entry) = variable(&[name]).filter(|entry| !entry.values.is_empty()) {
@@ -147,32 +219,13 @@ impl Config {
         command_line: &CommandLine,
         mut merged: Layer,
     ) -> Result<Config> {
-        let file = command_line.file.clone().unwrap_or_else(|| known?.config.clone());
-        let mut files = layer::from_files(&file.clone().unwrap_or_else(|| usual_file(layout)), file.is_some())?;
-        let mut line = command_line.layer.clone();
         let mut notes = Vec::new();
-        if known.is_some_and(|known| !known.is_master()) {
-            // It may have been deleted after the join.
-            files.retain(|key, entry| {
-                key != "token-file" || entry.values.iter().all(|path| std::path::Path::new(path).exists())
-            });
-        }
-        layer::translate(&mut files, &[], &mut notes)?;
-        let remembered =
-            || keelson_machinery::tree::strings(&serde_json::json!(known.map(|known| &known.cluster.disabled)));
-        layer::translate(
-            &mut line,
-            &files
-                .get("disable")
-                .map_or_else(remembered, |entry| entry.values.clone()),
-            &mut notes,
-        )?;
-        for (key, entry) in files.iter().chain(&line) {
-            if let Some(setting) = setting::find(key) {
-                let checked = setting.set(&mut Settings::default(), &entry.values);
-                checked.context(|| format!("{}: {key}", entry.source))?;
-            }
-        }
+        let Sources {
+            file,
+            mut files,
+            mut line,
+            mut added_by_flags,
+        } = Sources::read(layout, known, command_line, &mut notes)?;
         let (role, joins) = place_in_cluster(known, &files, &line, &mut notes)?;
         for (key, _) in files.extract_if(.., |key, _| role == Role::Worker && is_for_control_plane(key)) {
             notes.push(format!("{key} has no effect on a worker"));
@@ -196,7 +249,10 @@ impl Config {
             if let Some(values) = choose(setting, known, &before, of_files.as_ref(), chosen.as_ref()) {
                 setting.set(&mut settings, &values)?;
             }
-            notes.extend(temporary_flag_note(setting, of_files.as_ref(), chosen.as_ref()));
+            let added_by_flag = added_by_flags.remove(key).unwrap_or_default();
+            if added_by_flag.is_empty() {
+                notes.extend(temporary_flag_note(setting, of_files.as_ref(), chosen.as_ref()));
+            }
             let source = match chosen.or(of_files.clone()) {
                 Some(entry) => entry.source,
                 None if (setting.is_given)(&settings) => String::new(),
@@ -210,7 +266,14 @@ impl Config {
                 }
             });
             if !source.is_empty() {
-                origins.insert(key.to_owned(), Origin { source, in_files });
+                origins.insert(
+                    key.to_owned(),
+                    Origin {
+                        source,
+                        in_files,
+                        added_by_flag,
+                    },
+                );
             }
         }
         Ok(Config {
@@ -226,23 +289,29 @@ impl Config {
 }
 
 /// Returns a message for the user if the next start will replace the value of a flag by that of a file.
-/// The message has neither value, because they may be secret.
+/// The message has no value that may be secret.
 fn temporary_flag_note(setting: &Setting, file: Option<&Entry>, flag: Option<&Entry>) -> Option<String> {
     let file = file?;
     let flag = flag?;
     let is_replaced = match setting.merge {
-        Merge::Replace => flag.values != file.values,
+        Merge::Replace | Merge::Union => flag.values != file.values,
         Merge::ByName => flag.values.iter().any(|argument| {
             !file.values.contains(argument) && file.values.iter().any(|other| name_of(other) == name_of(argument))
         }),
         Merge::AcrossMachines => false,
     };
-    (is_replaced && setting.scope != Scope::Joining).then(|| {
-        format!(
-            "{} has another value in {}, which the next start will use: change it there too",
-            setting.key, file.source
-        )
-    })
+    if !is_replaced || setting.scope == Scope::Joining {
+        return None;
+    }
+    let mut note = format!(
+        "{} has another value in {}, which the next start will use: change it there too",
+        setting.key, file.source
+    );
+    let dropped = lists::dropped(setting, file, flag);
+    if !dropped.is_empty() {
+        note += &format!(" (this start drops {})", dropped.join(", "));
+    }
+    Some(note)
 }
 
 /// The values that one key gets now. `None` leaves it as it is remembered.
@@ -260,7 +329,10 @@ fn choose(
         // Each of a component's flags is a setting of its own.
         let mut now = now.unwrap_or_default();
         let line = line.unwrap_or_default();
-        now.retain(|old| line.iter().all(|new| name_of(new) != name_of(old)));
+        now.retain(|old| {
+            line.iter()
+                .all(|new| name_of(new) != name_of(old) || arguments::is_addition(new))
+        });
         return Some(
             earlier
                 .iter()

@@ -79,6 +79,12 @@ pub fn parse_quota(text: &str) -> Result<u64, String> {
     bytes.ok_or_else(|| format!("use a size of at least {}Mi, such as 4Gi, or 0", QUOTA_BYTES_MIN >> 20))
 }
 
+/// Parses how many snapshots are kept. In k3s, 0 means that none is deleted.
+pub fn parse_retention(text: &str) -> Result<u16, &'static str> {
+    let count = text.parse().map_err(|_| "use a number up to 65535")?;
+    Ok(if count == 0 { u16::MAX } else { count })
+}
+
 /// Parses a duration of whole seconds.
 pub fn parse_seconds(text: &str) -> Result<u32, &'static str> {
     let duration = if text == "0" { "0s" } else { text }

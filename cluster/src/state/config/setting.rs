@@ -111,9 +111,11 @@ pub enum Form {
 pub enum Merge {
     /// The later source replaces the earlier one.
     Replace,
+    /// A flag adds to the list in the files.
+    Union,
     /// The values are a component's flags, and each is replaced or removed by itself.
     ByName,
-    /// The values are the certificate's names, and the files of each control-plane node add their own.
+    /// The values are the certificate's names, and the files and flags of each control-plane node add their own.
     AcrossMachines,
 }
 

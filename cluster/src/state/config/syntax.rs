@@ -2,8 +2,8 @@
 
 use super::arguments;
 use super::setting::{Form, Merge};
-use clap::builder::{BoolValueParser, StringValueParser, TypedValueParser};
-use clap::{Arg, ArgAction, Args, Command, Error};
+use clap::builder::{BoolValueParser, EnumValueParser, PossibleValue, StringValueParser, TypedValueParser};
+use clap::{Arg, ArgAction, Args, Command, Error, ValueEnum};
 use keelson_stdx::Secret;
 
 type Parser<T> = Box<dyn Fn(&Arg, &[String]) -> Result<T, Error> + Send + Sync>;
@@ -91,6 +91,27 @@ pub fn required_list<P: TypedValueParser>(value_name: &'static str, parser: P) -
 /// A comma-separated list, which may be empty.
 pub fn list<P: TypedValueParser>(value_name: &'static str, parser: P) -> Syntax<Vec<P::Value>> {
     required_list(value_name, parser).with(|flag| flag.num_args(0..=1))
+}
+
+/// A list of the values of an enum. Its flag also lets other names pass, which are reported when the files are read.
+pub fn lenient_list<E: ValueEnum + Send + Sync + 'static>(value_name: &'static str) -> Syntax<Vec<E>> {
+    list(value_name, EnumValueParser::<E>::new()).with(|flag| flag.value_parser(AnyName(EnumValueParser::<E>::new())))
+}
+
+/// Accepts any text, and shows the values of its inner parser in the help.
+#[derive(Clone)]
+struct AnyName<P>(P);
+
+impl<P: TypedValueParser> TypedValueParser for AnyName<P> {
+    type Value = String;
+
+    fn parse_ref(&self, command: &Command, flag: Option<&Arg>, value: &std::ffi::OsStr) -> Result<String, Error> {
+        text().parse_ref(command, flag, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        self.0.possible_values()
+    }
 }
 
 /// The flags of the component whose command line is `A`, each as `NAME=VALUE`.

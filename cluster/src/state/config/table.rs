@@ -10,11 +10,11 @@ use super::arguments;
 use super::declare::{first, place, settings, stored_struct};
 use super::etcd_args::EtcdArgs;
 use super::parsers::{
-    absolute, checked, parse_address, parse_cron, parse_label_value, parse_mode, parse_name, parse_quota, parse_san,
-    parse_seconds, parse_server, parse_socket,
+    absolute, checked, parse_address, parse_cron, parse_label_value, parse_mode, parse_name, parse_quota,
+    parse_retention, parse_san, parse_seconds, parse_server, parse_socket,
 };
 use super::setting::{Merge, OnWorker, Removal, Scope, Secrecy, Setting, Stage};
-use super::syntax::{Syntax, flags_of, list, optional, required, required_list, secret, switch, text};
+use super::syntax::{Syntax, flags_of, lenient_list, list, optional, required, required_list, secret, switch, text};
 use crate::state::settings::{ExtraRange, PodNetwork};
 use crate::state::{Part, Role, State};
 use clap::builder::{EnumValueParser, PathBufValueParser, PossibleValuesParser};
@@ -197,11 +197,11 @@ settings! {
             scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
 
         /// Labels with which the Node is created
-        node_label: Vec<String> = list("KEY=VALUE", checked(kubelet::label)),
+        node_label: Vec<String> = list("KEY=VALUE", checked(kubelet::label)).merged(Merge::Union),
             scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
 
         /// Taints with which the Node is created
-        node_taint: Vec<String> = list("KEY=VALUE:EFFECT", checked(kubelet::taint)),
+        node_taint: Vec<String> = list("KEY=VALUE:EFFECT", checked(kubelet::taint)).merged(Merge::Union),
             scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
 
         /// Pass a flag of `keelson kubelet`, such as cloud-provider=external. NAME- removes the flag
@@ -273,7 +273,7 @@ settings! {
             scope: Cluster, mutable: true, secret: No, removal: Resets, default: "false";
 
         /// Built-in parts to turn off
-        disable: Vec<Part> = list("PART", EnumValueParser::new()),
+        disable: Vec<Part> = lenient_list("PART").merged(Merge::Union),
             scope: Cluster, mutable: true, secret: No, removal: Resets, default: "none",
             store: |state, parts| state.cluster.disabled = parts.iter().copied().collect(),
             show: |state| json!(state.cluster.disabled);
@@ -329,8 +329,8 @@ settings! {
             store: |state, seconds| state.snapshots.interval_seconds = Some(*seconds),
             show: |state| json!(duration::format(state.snapshots.interval().unwrap_or_default()));
 
-        /// Number of local snapshots to keep
-        snapshot_retention: u16 = required("COUNT", value_parser!(u16).range(1..)).alias("etcd-snapshot-retention"),
+        /// Number of local snapshots to keep. 0 means 65535, the most
+        snapshot_retention: u16 = required("COUNT", parse_retention).alias("etcd-snapshot-retention"),
             scope: ControlPlane, mutable: true, secret: No, removal: ResetsTo("5"), default: "5",
             worker: Refused(NO_SNAPSHOTS),
             store: |state, count| state.snapshots.retention = Some(*count),
@@ -448,8 +448,8 @@ settings! {
         etcd_s3_timeout: Option<String> = optional("DURATION", checked(duration::parse)),
             scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "5m";
 
-        /// Number of this node's scheduled backups to keep in S3
-        etcd_s3_retention: Option<u16> = optional("COUNT", value_parser!(u16).range(1..)),
+        /// Number of this node's scheduled backups to keep in S3. 0 means 65535, the most
+        etcd_s3_retention: Option<u16> = optional("COUNT", parse_retention),
             scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "--snapshot-retention";
 
         /// Name of a Secret in kube-system with etcd-s3-* keys. It supplies the S3 settings that are not set here
@@ -469,7 +469,7 @@ settings! {
             scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "false";
 
         /// Pass a flag of `keelson kube-controller-manager`. NAME- removes the flag
-        kube_controller_manager_arg: Vec<String> = flags_of::<ControllerManagerArgs>(),
+        kube_controller_manager_arg: Vec<String> = flags_of::<ControllerManagerArgs>().alias("kube-controller-arg"),
             scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.master.kube_controller_manager_arg, flags);
 
@@ -483,6 +483,12 @@ settings! {
         etcd_arg: Vec<String> = flags_of::<EtcdArgs>(),
             scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.master.etcd_arg, flags);
+
+        /// Do not install the charts of HelmChart objects, so that a helm-controller of your own can
+        disable_helm_controller: bool = switch(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "false",
+            worker: Ignored,
+            store: |state, is_disabled| state.master.disable_helm_controller = *is_disabled && state.is_master();
     }
 }
 
