@@ -108,6 +108,8 @@ pub struct Access {
     pub administrators: Option<String>,
     /// Restricts nodes further than upstream does.
     pub workers: Option<keelson_admission::workers::Workers>,
+    /// A further admission plugin, which runs after the webhooks and policies.
+    pub final_plugin: Option<std::sync::Arc<dyn keelson_admission::PluginFactory>>,
 }
 
 impl Default for Access {
@@ -129,6 +131,7 @@ impl Default for Access {
             toleration_seconds: [300, 300],
             administrators: None,
             workers: None,
+            final_plugin: None,
         }
     }
 }

@@ -70,6 +70,7 @@ nav:
           - docs/guides/across-networks.md
           - docs/guides/backup-and-upgrade.md
           - docs/guides/kubernetes-versions.md
+          - docs/guides/helm-charts.md
           - docs/guides/import.md
           - docs/guides/node.md
           - docs/guides/production.md

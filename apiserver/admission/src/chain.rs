@@ -124,6 +124,14 @@ impl Chain {
         Ok(self)
     }
 
+    /// Adds a plugin that runs after the webhooks and policies, so that none of them can undo its changes.
+    pub fn with_final_plugin(mut self, factory: Option<&dyn super::PluginFactory>) -> Self {
+        if let Some(factory) = factory {
+            self.last.insert(0, factory.create(self.authorizer.clone()));
+        }
+        self
+    }
+
     /// The built-in plugins that are enabled.
     pub fn standard(
         objects: Arc<dyn Objects>,

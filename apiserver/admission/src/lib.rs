@@ -114,6 +114,11 @@ pub trait Plugin: Send + Sync {
     }
 }
 
+/// Creates a plugin that the program around the server adds. It cannot be disabled by name.
+pub trait PluginFactory: std::fmt::Debug + Send + Sync {
+    fn create(&self, authorizer: Arc<dyn keelson_auth::Authorizer>) -> Box<dyn Plugin>;
+}
+
 impl Request<'_> {
     fn is(&self, group: &str, plural: &str, subresource: &str) -> bool {
         self.resource.is(group, plural) && self.subresource == subresource
@@ -124,7 +129,7 @@ impl Request<'_> {
     }
 
     /// Returns what an authorizer is asked to learn whether the user may also apply `verb` to the object.
-    fn attributes(&self, verb: &str) -> Attributes {
+    pub fn attributes(&self, verb: &str) -> Attributes {
         Attributes {
             user: self.user.clone(),
             verb: verb.into(),

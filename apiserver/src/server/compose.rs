@@ -88,6 +88,7 @@ pub(super) async fn compose(
     let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), &plugins)
         .with_configured_plugins(&caches, &plugins)
         .map_err(|error| failed("set up admission")(&error))?
+        .with_final_plugin(access.final_plugin.as_deref())
         .restricting_workers(objects.clone(), &caches, &plugins)
         .map_err(|e| failed("restrict workers")(&e))?;
     let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints, &options.egress);

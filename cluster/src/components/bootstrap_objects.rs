@@ -40,7 +40,8 @@ pub fn start(ctx: &Context, master: &Master) {
     });
 }
 
-async fn retry<F: Future<Output = Result<()>>>(what: &str, work: impl Fn() -> F) {
+/// Repeats `work` until it succeeds.
+pub(super) async fn retry<F: Future<Output = Result<()>>>(what: &str, work: impl Fn() -> F) {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
     while let Err(error) = work().await {
         tracing::warn!(%error, "publish {what}; retrying");

@@ -21,6 +21,7 @@ pub mod datastore_quota;
 mod dns;
 mod external_runtime;
 mod free_memory;
+mod helm;
 pub mod identity;
 mod images;
 mod informers;
@@ -94,6 +95,9 @@ pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Resu
     requests::start(&ctx);
     free_memory::start(stop.clone());
     cluster_settings::start(&ctx, &ready);
+    if let Some(master) = &ctx.master {
+        helm::start(&ctx, master, &ready);
+    }
     match &ctx.master {
         Some(master) => addons::start(&ctx, master),
         None => removal::start(&ctx),

@@ -97,6 +97,20 @@ impl WatchedDirectory {
         if let Some(seen) = self.seen.get_mut(path) {
             seen.retry = outcome.is_err().then(|| Instant::now() + seen.backoff.next_pause());
         }
+        match outcome {
+            Ok(done) if done.is_empty() => {}
+            Ok(done) => self.event(path, "Normal", reasons[0], &done),
+            Err(error) => self.warn(path, reasons[1], &error.to_string()),
+        }
+    }
+
+    /// Records a warning about a file in the log and as an Event.
+    pub fn warn(&self, path: &Path, reason: &str, error: &str) {
+        tracing::warn!(path = %path.display(), %error, "{reason}");
+        self.event(path, "Warning", reason, error);
+    }
+
+    fn event(&self, path: &Path, kind: &str, reason: &str, message: &str) {
         let file = name(path)
             .to_lowercase()
             .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
@@ -106,17 +120,7 @@ impl WatchedDirectory {
             name: Some(file[file.len().saturating_sub(63)..].trim_matches('-').into()),
             ..Default::default()
         };
-        let path = path.display();
-        match outcome {
-            Ok(done) if done.is_empty() => {}
-            Ok(done) => self
-                .events
-                .event(&about, "Normal", reasons[0], format!("{path}: {done}")),
-            Err(error) => {
-                tracing::warn!(%path, %error, "{}", reasons[1]);
-                self.events
-                    .event(&about, "Warning", reasons[1], format!("{path}: {error}"));
-            }
-        }
+        self.events
+            .event(&about, kind, reason, format!("{}: {message}", path.display()));
     }
 }

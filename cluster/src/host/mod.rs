@@ -23,6 +23,7 @@ pub mod proxies;
 pub mod quota;
 pub mod requests;
 pub mod runtime;
+pub mod sandbox;
 pub mod standard_node;
 pub mod start_request;
 pub mod systemd;

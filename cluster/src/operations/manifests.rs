@@ -1,7 +1,8 @@
-//! Reads files of manifests, and applies their objects on the server's side.
+//! Reads files of manifests, and applies their objects.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_client::{Client, untyped};
+use keelson_machinery::meta;
 use keelson_machinery::tree::{entries, items, text};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
@@ -10,6 +11,11 @@ use std::path::Path;
 /// The endings of the files in a directory that are manifests.
 pub const FILE_ENDINGS: &[&str] = &[".yaml", ".yml", ".json"];
 const FILE_BYTES_MAX: u64 = 64 << 20;
+const FIELD_MANAGER: &str = "keelson-manifests";
+/// The annotation in which `kubectl apply` keeps what it has applied.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// A larger object gets no such annotation, because all annotations together may have 256 KiB.
+const LAST_APPLIED_BYTES_MAX: usize = 128 << 10;
 
 /// Returns the objects in a file, with the items of a list in its place.
 pub fn read(path: &Path) -> Result<Vec<Value>> {
@@ -31,8 +37,8 @@ pub fn describe(object: &Value) -> String {
     format!("{} {:?}", text(&object["kind"]), text(&object["metadata"]["name"]))
 }
 
-/// Applies one object.
-pub async fn apply(admin: &Client, object: &Value) -> Result<()> {
+/// Returns the path of an object.
+pub async fn path_of(admin: &Client, object: &Value) -> Result<String> {
     let [version, kind, name] = [&object["apiVersion"], &object["kind"], &object["metadata"]["name"]].map(text);
     if [version, kind, name].contains(&"") {
         return Err(Failure::new("an object needs apiVersion, kind and metadata.name"));
@@ -43,8 +49,8 @@ pub async fn apply(admin: &Client, object: &Value) -> Result<()> {
         .iter()
         .find(|resource| resource["kind"] == kind && !text(&resource["name"]).contains('/'));
     let resource = found.ok_or_else(|| {
-        let remedy = if version.starts_with("helm.cattle.io/") {
-            "install the chart with Helm, or deploy helm-controller"
+        let remedy = if super::helm::definitions::is_instance(object) {
+            "the built-in Helm controller is off; deploy helm-controller"
         } else {
             "ensure CRDs are installed first"
         };
@@ -55,11 +61,76 @@ pub async fn apply(admin: &Client, object: &Value) -> Result<()> {
         "" => "/namespaces/default".into(),
         namespace => format!("/namespaces/{}", untyped::escape(namespace)),
     };
-    let path = format!(
-        "{root}{namespace}/{}/{}?fieldManager=keelson-manifests&force=true&fieldValidation=Strict",
+    Ok(format!(
+        "{root}{namespace}/{}/{}",
         text(&resource["name"]),
         untyped::escape(name)
-    );
+    ))
+}
+
+/// Applies one object, and refuses unknown fields.
+pub async fn apply(admin: &Client, object: &Value) -> Result<()> {
+    let path = path_of(admin, object).await?;
+    let outcome = apply_on_server(admin, &path, object).await;
+    outcome.map_err(|error| refusal(object, &error))
+}
+
+/// Applies the object at `path`, also if it has what only a plain `kubectl apply` accepts. Returns the server's
+/// complaint if unknown fields were left out.
+pub async fn apply_leniently(admin: &Client, path: &str, object: &Value) -> Result<Option<String>> {
+    let Err(error) = apply_on_server(admin, path, object).await else {
+        return Ok(None);
+    };
+    let message = error.to_string();
+    let has_unknown_field = message.contains("field not declared in schema");
+    // The annotation would hold a copy of a Secret, and a Secret without a mistyped field is of no use.
+    if object["kind"] == "Secret" || !(has_unknown_field || message.contains("duplicate entries for key")) {
+        return Err(refusal(object, &error));
+    }
+    apply_on_client(admin, path, object).await?;
+    Ok(has_unknown_field.then_some(message))
+}
+
+/// Creates the object, or merges it into the stored one and removes the fields that were applied last time and are now
+/// missing. Lists are replaced whole, because a key that occurs twice cannot be merged.
+async fn apply_on_client(admin: &Client, path: &str, object: &Value) -> Result<()> {
+    let mut new = object.clone();
+    remove_nulls(&mut new);
+    meta::unset(&mut new, "resourceVersion");
+    let applied = new.to_string();
+    if applied.len() <= LAST_APPLIED_BYTES_MAX {
+        meta::set_annotation(&mut new, LAST_APPLIED, &applied);
+    }
+    let stored = untyped::get(admin, path).await?;
+    let (method, target) = if stored.is_null() {
+        (http::Method::POST, path.rsplit_once('/').unwrap_or_default().0)
+    } else {
+        let earlier = meta::annotation(&stored, LAST_APPLIED).and_then(|text| serde_json::from_str(text).ok());
+        add_removals(&mut new, &earlier.unwrap_or_default());
+        (http::Method::PATCH, path)
+    };
+    let target = format!("{target}?fieldManager={FIELD_MANAGER}&fieldValidation=Ignore");
+    let outcome = untyped::send(admin, method, &target, Some(&new)).await;
+    outcome.map(drop).map_err(|error| refusal(object, &error))
+}
+
+/// Makes a merge patch remove the fields that only `earlier` has.
+fn add_removals(patch: &mut Value, earlier: &Value) {
+    let Value::Object(fields) = patch else { return };
+    for (name, value) in entries(earlier) {
+        let is_map = value.is_object() && matches!(name.as_str(), "labels" | "annotations");
+        // Others add labels and annotations too, which must stay.
+        let removal = if is_map {
+            Value::Object(Default::default())
+        } else {
+            Value::Null
+        };
+        add_removals(fields.entry(name).or_insert(removal), value);
+    }
+}
+
+async fn apply_on_server(admin: &Client, path: &str, object: &Value) -> Result<(), keelson_client::Error> {
+    let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true&fieldValidation=Strict");
     let send = |object: &Value| {
         admin.exchange(
             http::Method::PATCH,
@@ -74,16 +145,19 @@ pub async fn apply(admin: &Client, object: &Value) -> Result<()> {
     if outcome.as_ref().is_err_and(|error| error.code() == 422) {
         let mut plain = object.clone();
         remove_nulls(&mut plain);
-        keelson_machinery::meta::unset(&mut plain, "resourceVersion");
+        meta::unset(&mut plain, "resourceVersion");
         if plain != *object {
             outcome = send(&plain).await;
         }
     }
-    match outcome {
-        Ok(_) => Ok(()),
-        Err(error) if kind == "Secret" => Err(refusal_of_secret(object, &error)),
-        Err(error) => Err(Failure::new(error.to_string())),
+    outcome.map(drop)
+}
+
+fn refusal(object: &Value, error: &keelson_client::Error) -> Failure {
+    if object["kind"] == "Secret" {
+        return refusal_of_secret(object, error);
     }
+    Failure::new(error.to_string())
 }
 
 fn remove_nulls(value: &mut Value) {

@@ -7,6 +7,7 @@ pub mod backup;
 pub mod cluster_settings;
 pub mod convert;
 pub mod down;
+pub mod helm;
 pub mod import;
 pub mod join;
 pub mod leave;

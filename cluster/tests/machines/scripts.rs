@@ -61,6 +61,9 @@ pub fn cases() -> Vec<Case> {
             "setup: up.sh checks the machine, compiles as the user and upgrades in place",
             || run("operator/run", &["up-script"]),
         ),
+        alone("operator: HelmCharts are installed with their writers' rights", || {
+            run("operator/run", &["helm-charts"])
+        }),
         alone("operator: backups in S3", || run("operator/run", &["s3"])),
     ]
 }

@@ -71,11 +71,20 @@ prints cloud.example kubectl get node one -o json
 
 cd $data/server/manifests
 printf '\xef\xbb\xbf---\r\n{apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: extra}, handler: extra}\r\n--- # next\r\n' >a.yaml
-echo '{apiVersion: helm.cattle.io/v1, kind: HelmChart, metadata: {name: chart}}' >>a.yaml
+echo '{apiVersion: example.com/v1, kind: Unknown, metadata: {name: a}}' >>a.yaml
+# twice LABELS VALUE: a manifest that server-side apply refuses.
+twice() {
+  echo "{apiVersion: apps/v1, kind: Deployment, metadata: {name: twice, labels: {$1}}, spec: {replicas: 0, misspelled: 1, selector: {matchLabels: {a: b}},
+    template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a, env: [{name: A, value: first}, {name: A, value: $2}]}]}}}}" >twice.yaml
+  eventually prints "{$1} first $2" sh -c "kubectl get deployment twice -o jsonpath='{.metadata.labels} {..env[*].value}' | sed 's/:/: /'"
+}
+twice '"old": "1"' second
+twice '"new": "1"' third
+eventually prints misspelled kubectl -n kube-system get events --field-selector reason=UnknownField
 touch b.json.skip
 echo '{"apiVersion": "v1", "kind": "List", "items": [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "b"}}]}' >b.json
 pod second '"runtimeClassName": "extra"'
-eventually prints 'deploy helm-controller' kubectl -n kube-system get events
+eventually prints 'ensure CRDs are installed' kubectl -n kube-system get events
 refuses NotFound kubectl get configmap b
 rm a.yaml b.json.skip
 eventually kubectl get configmap/b runtimeclass/extra

@@ -1,6 +1,7 @@
 //! The options of the API server under `keelson up`. They are parsed from the flags that `up` sets itself, and those of
 //! `--kube-apiserver-arg`.
 
+use crate::operations::helm;
 use crate::state::config::arguments::{self, name_of};
 use crate::state::layout::Layout;
 use crate::state::pki::keyring::{self, Keyring};
@@ -14,9 +15,14 @@ use keelson_machinery::tree::items;
 use keelson_standalone::apiserver::ApiserverArgs;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+const ANONYMOUS_WARNING: &str = "with anonymous-auth=false no machine can join: a join first reads the ConfigMap \
+    kube-public/cluster-info without credentials. Remove the flag for a join, or allow that one path in an \
+    authentication-config";
 
 /// Flags that `up` does not pass, and that cannot have their effect under it.
-const NOT_APPLICABLE: [&str; 10] = [
+const NOT_APPLICABLE: [&str; 9] = [
     "console",
     "insight",
     "endpoint-reconciler-type",
@@ -26,7 +32,6 @@ const NOT_APPLICABLE: [&str; 10] = [
     "etcd-keyfile",
     "etcd-prefix",
     "cert-dir",
-    "v",
 ];
 
 /// By default, the history uses at most the quota divided by this.
@@ -88,7 +93,14 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             "--kube-apiserver-arg: all components share one log; use `keelson up --logging-format json`",
         ));
     }
-    let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
+    let mut warnings = Vec::new();
+    let mut line = Vec::new();
+    for arg in &state.apiserver_args {
+        match name_of(arg) {
+            "v" => warnings.push(format!("--kube-apiserver-arg v has no effect: {}", arguments::ONE_LOG)),
+            _ => line.push(format!("--{arg}")),
+        }
+    }
     line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
     if state.console {
         line.push("--console".into());
@@ -121,7 +133,6 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
         cluster.domain()
     ));
     let args: ApiserverArgs = arguments::from_line(line).context(|| "--kube-apiserver-arg")?;
-    let mut warnings = Vec::new();
     let (mut options, _) = args.options(&mut warnings)?;
     let has = |mode| options.access.authorization.contains(&mode);
     if !(has(Mode::AlwaysAllow) || (has(Mode::Node) && has(Mode::Rbac))) {
@@ -146,6 +157,12 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             .encryption
             .config
             .get_or_insert(keyring::encryption_file(layout));
+    }
+    if !state.master.disable_helm_controller {
+        options.access.final_plugin = Some(Arc::new(helm::admission::Factory(layout.clone())));
+    }
+    if state.apiserver_args.iter().any(|arg| arg == "anonymous-auth=false") {
+        warnings.push(ANONYMOUS_WARNING.into());
     }
     options.access.administrators = Some(crate::state::pki::ADMINISTRATORS.into());
     options.access.workers = Some(Workers {
