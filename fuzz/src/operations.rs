@@ -19,6 +19,9 @@ pub mod backup {
     }
 }
 
+#[path = "../../cluster/src/operations/helm/conventions.rs"]
+pub mod helm;
+
 #[path = "../../cluster/src/operations/import"]
 pub mod import {
     pub mod report;

@@ -25,6 +25,7 @@ objects() {
   [ -e kinds ] || old api-resources --verbs list,create -o name 2>/dev/null | grep -vE '^(events|leases|ipaddresses|endpoint)' | paste -sd , >kinds
   old get "$(<kinds)" -A -o json 2>/dev/null | jq -cS '.items[] | [.kind, (.metadata | .name, .uid, .creationTimestamp)] +
     if .metadata.annotations["kubectl.kubernetes.io/last-applied-configuration"] and (.kind | test("^(Node|PersistentVolume.*|Pod)$") | not)
+      and .metadata.name != "helmcharts.helm.cattle.io"
     then [(.spec | del(.replicas)), .data, .subjects] else [] end' | LC_ALL=C sort
 }
 fill() {
@@ -43,18 +44,28 @@ fill() {
     spec: {group: helm.cattle.io, scope: Namespaced, names: {plural: helmcharts, kind: HelmChart},
       versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}]}
 FILE
-  echo '{apiVersion: helm.cattle.io/v1, kind: HelmChart, metadata: {name: chart}, spec: {chart: a}}' >chart.yaml
+  cat >chart.yaml <<'FILE'
+{apiVersion: helm.cattle.io/v1, kind: HelmChart, spec: {chart: a, repo: "http://192.0.2.11:9"}, status: {jobName: helm-install-chart},
+  metadata: {name: chart, annotations: {helmcharts.cattle.io/managed-by: k3s}, finalizers: [wrangler.cattle.io/on-helm-chart-remove]}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: sh.helm.release.v1.chart.v1, labels: {owner: helm, name: chart, version: "1", status: deployed}}}
+---
+{apiVersion: helm.cattle.io/v1, kind: HelmChart, spec: {chart: "https://%{KUBERNETES_API}%/static/charts/traefik-37.1.0.tgz"},
+  metadata: {name: traefik, namespace: kube-system, finalizers: [wrangler.cattle.io/on-helm-chart-remove]}}
+FILE
   eventually old apply -f chart.yaml
   old -n kube-system create deployment coredns --image $demo --replicas 0
   old -n kube-system create configmap kube-root-ca.crt --from-file ca.crt="$ca"
   old -n kube-system create service clusterip kube-dns --clusterip 10.43.0.10 --tcp 53
-  old -n kube-system patch service kube-dns -p '{"spec": {"ports": [{"name": "dns", "port": 53, "protocol": "UDP"}]}}' --type merge
+  old -n kube-system patch service kube-dns --type merge \
+    -p '{"spec": {"selector": {"app": null, "k8s-app": "kube-dns"}, "ports": [{"name": "dns", "port": 53, "protocol": "UDP"}]}}'
   old -n kube-system create configmap coredns --from-literal NodeHosts='192.0.2.77 old.example' --from-literal Corefile='.:53 {
     kubernetes cluster.local
     hosts /etc/coredns/NodeHosts {
       fallthrough
     }
   }'
+  old -n kube-system create configmap kubeadm-config --from-literal ClusterConfiguration='apiServer: {extraArgs: [{name: audit-log-maxage, value: "7"}]}'
   old create token default >token
   minor >minor
   [ ! -e "$work/further.yaml" ] || old apply -f "$work/further.yaml"
@@ -108,12 +119,27 @@ end $datastore
 openssl genrsa -traditional -out $tls/service.current.key
 refuses 'encrypted with aescbc:v1:aescbckey' keelson import server/db/state.db --yes
 mv encryption-config.json server/cred
-for line in 'takes over Node "one"' 'cluster-cidr: 10.42.0.0/16' deployments/kube-system/coredns 'nothing acts on HelmCharts'; do
+for line in 'takes over Node "one"' 'cluster-cidr: 10.42.0.0/16' deployments/kube-system/coredns helmcharts/kube-system/traefik \
+  'k3s refuses anonymous requests' '--kube-apiserver-arg audit-log-maxage=7'; do
   prints "$line" keelson import server/db/state.db
 done
 [ ! -e /var/lib/keelson ]
-keelson import server/db/state.db --yes
+# What k3s leaves on a machine. Its killall script unmounts the volumes, and keeps the files.
+mkdir -p /var/lib/kubelet/{pods/old/volume,plugins_registry} /var/log/pods/old /var/lib/rancher/k3s/server/manifests
+touch /var/lib/kubelet/cpu_manager_state /var/log/pods/old/0.log
+echo '{}' | tee /var/lib/rancher/k3s/server/manifests/{own,traefik}.yaml
+mount -t tmpfs none /var/lib/kubelet/pods/old/volume
+prints '/var/lib/kubelet is not available' keelson import server/db/state.db
+umount /var/lib/kubelet/pods/old/volume
+keelson import server/db/state.db | fails grep /var/lib/kubelet
+# Helm must not run for a release that exists, so any program will do.
+ln -s /bin/false /usr/local/bin/helm
+prints 'manifests/own.yaml of k3s is not read' keelson import server/db/state.db --yes
+[ /var/lib/kubelet -ef $data/kubelet ]
 is_as_before
+kubectl wait --for=condition=Ready helmchart/chart
+prints true kubectl -n kube-system get helmchart traefik -o jsonpath='{.metadata.annotations.helmcharts\.helm\.cattle\.io/unmanaged}'
+kubectl get helmcharts -A -o jsonpath='{..finalizers}' | fails grep wrangler
 eventually prints keelson-1 stored precious
 keelson token create >"$work/join"
 END

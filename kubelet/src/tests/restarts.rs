@@ -327,7 +327,10 @@ async fn only_a_pod_in_the_nodes_network_starts_before_the_cni() {
     node.run("early", json!({}));
     node.run("installer", json!({"hostNetwork": true}));
     reported(&node, "network is not ready: container runtime network not ready").await;
-    until_runtime(&node, "the installer starts", |s| s.count("RunPodSandbox", "installer") > 0).await;
+    until_runtime(&node, "the installer starts", |s| {
+        s.count("RunPodSandbox", "installer") > 0
+    })
+    .await;
     assert_eq!(node.state().count("RunPodSandbox", "early"), 0);
     node.state().is_network_ready = true;
     until_runtime(&node, "the other starts", |s| s.count("RunPodSandbox", "early") > 0).await;

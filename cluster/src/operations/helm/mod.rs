@@ -2,21 +2,20 @@
 //! `helm` for them, and decision 0044 explains the rights.
 
 pub mod admission;
+mod conventions;
 pub mod definitions;
 pub mod writers;
 
+pub use conventions::{GROUP, UNMANAGED, is_claimed, is_traefik_of_k3s, static_file};
 use keelson_client::{Client, untyped};
 use keelson_machinery::meta;
 use keelson_machinery::tree::{entries, items, same, text};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 
-pub const GROUP: &str = "helm.cattle.io";
 pub const CHARTS: &str = "helmcharts";
 pub const CONFIGS: &str = "helmchartconfigs";
 pub const SECRETS: &str = "secrets";
-/// The annotation that keeps every controller away from a HelmChart.
-pub const UNMANAGED: &str = "helmcharts.helm.cattle.io/unmanaged";
 /// How often a takeover is tried while the controller writes the same object.
 const TAKEOVER_ATTEMPTS_MAX: usize = 5;
 
@@ -28,21 +27,6 @@ pub fn path(plural: &str, namespace: &str, name: &str) -> String {
     };
     let namespace = untyped::escape(namespace);
     format!("{root}/namespaces/{namespace}/{plural}/{}", untyped::escape(name))
-}
-
-/// Returns whether a helm-controller of the user's own has claimed a HelmChart.
-pub fn is_claimed(chart: &Value) -> bool {
-    meta::annotation(chart, "helmcharts.cattle.io/managed-by").is_some_and(|controller| controller != "k3s")
-}
-
-/// Returns the file below `server/static` that `spec.chart` names, if it is an address on the API server of k3s.
-pub fn static_file(chart: &str) -> Option<&str> {
-    chart.strip_prefix("https://%{KUBERNETES_API}%/static/")
-}
-
-/// Returns whether `spec.chart` names one of the Traefik charts that k3s brings along.
-pub fn is_traefik_of_k3s(chart: &str) -> bool {
-    static_file(chart).is_some_and(|file| file.starts_with("charts/traefik-"))
 }
 
 /// Returns the patch that makes its sender the only writer of an object.

@@ -1,7 +1,8 @@
 //! Makes this machine the first control-plane node of a cluster that kubeadm or k3s has run.
 //!
 //! It reads the old files and changes none of them. Without confirmation it writes nothing. Objects keep their bytes
-//! and resourceVersions. Only Nodes are annotated, so that their machines can join under their names.
+//! and resourceVersions. Only those change that waited for a controller of k3s, and Nodes are annotated, so that their
+//! machines can join under their names.
 
 mod keys;
 pub mod report;
@@ -9,9 +10,9 @@ pub mod review;
 mod settings;
 pub mod source;
 
-use super::backup;
 use super::up::{self, plan};
-use crate::host::{data_directory, lock, preflight};
+use super::{backup, helm};
+use crate::host::{api, data_directory, lock, preflight};
 use crate::state::config::{CommandLine, Config};
 use crate::state::data::{delete, store};
 use crate::state::layout::Layout;
@@ -75,7 +76,8 @@ pub fn run(
         .node_name
         .clone()
         .map_or_else(keelson_process::machine::hostname, Ok)?;
-    review::print(&mut report, &keys, &completed, &node);
+    review::print(layout, &mut report, &keys, &completed, &node);
+    config.notes.iter().for_each(|note| println!("  - {note}"));
     review::check(&report, &keys, &config)?;
     if !is_confirmed {
         return Ok(());
@@ -88,6 +90,7 @@ pub fn run(
         )));
     }
     data_directory::check_new(layout)?;
+    let is_k3s = keys.is_k3s;
     let state = settings::new_state(&completed, &config, &report)?;
     plan::settings(layout, &state)?;
     let attempt = delete::Attempt::begin(layout);
@@ -97,6 +100,14 @@ pub fn run(
     println!("\nimported {} objects", report.counts.values().sum::<usize>());
     up::resume(layout, &state)?;
     up::merge_kubeconfigs(layout, &state, true);
+    if is_k3s && !state.master.disable_helm_controller {
+        let take_over = async { helm::take_over_imported(&api::local_client(layout, &state)?).await };
+        if let Err(error) = api::block_on(take_over) {
+            println!(
+                "  the HelmCharts were not taken over ({error}): the manual's page on Helm charts has the commands"
+            );
+        }
+    }
     Ok(())
 }
 

@@ -1,9 +1,10 @@
 //! Collects what another cluster's datastore holds, and what of it needs manual work.
 
+use crate::operations::helm;
 use ipnet::IpNet;
 use keelson_kinds::{Kind, stored};
 use keelson_machinery::meta;
-use keelson_machinery::tree::{items, strings, text};
+use keelson_machinery::tree::{entries, items, strings, text};
 use keelson_proto::mvccpb::KeyValue;
 use keelson_stdx::failure::{Context, Result};
 use serde_json::Value;
@@ -11,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const LOCAL_DATA: &str =
     "the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete";
+const HELM_NEEDED: &str =
+    "these releases stay as they are; to change or delete them, install `helm` on the control-plane nodes";
 const OTHER_CNI: &str =
     "a CNI: to keep it, import with `--pod-network none --disable-network-policy`; otherwise delete it at once";
 /// The advice for workloads that duplicate a built-in part, by the start of their names.
@@ -70,6 +73,8 @@ pub struct ImportReport {
     pub dns_ips: Vec<String>,
     /// The field `networking` of kubeadm's ClusterConfiguration.
     pub kubeadm: Value,
+    /// The components' flags in that configuration, each after the setting that passes it.
+    pub kubeadm_flags: Vec<(&'static str, String)>,
     /// The CA bundle that pods trust.
     pub root_ca: Option<String>,
     /// The `PROVIDER:VERSION:KEY` of encrypted values.
@@ -82,6 +87,13 @@ pub struct ImportReport {
 
 fn ranges(list: &Value) -> Vec<IpNet> {
     strings(list).iter().flat_map(|range| range.parse()).collect()
+}
+
+/// Removes the finalizers whose controllers are part of k3s.
+fn remove_finalizers_of_k3s(object: &mut Value) {
+    if let Some(finalizers) = object.pointer_mut("/metadata/finalizers").and_then(Value::as_array_mut) {
+        finalizers.retain(|name| !text(name).starts_with("wrangler.cattle.io/"));
+    }
 }
 
 fn kind_of(key: &str) -> Option<&'static Kind> {
@@ -119,6 +131,9 @@ impl ImportReport {
         }
         let Some(kind) = kind_of(key) else {
             self.other(key, &record.value);
+            if let Some(value) = self.without_k3s_controllers(key, &record.value) {
+                record.value = value.into();
+            }
             return Ok(Some(record));
         };
         *self.counts.entry(kind.plural.to_string()).or_default() += 1;
@@ -142,16 +157,11 @@ impl ImportReport {
     /// Completes the report. Call it after the last record.
     pub fn finish(&mut self) {
         for (resource, count) in std::mem::take(&mut self.others) {
-            match resource.as_str() {
-                "helmcharts.helm.cattle.io" => self.advise(
-                    "nothing acts on HelmCharts: manage their releases with Helm, or deploy helm-controller",
-                    resource.clone(),
-                ),
-                _ if self.definitions.contains(&resource) => {}
-                _ => self.advise(
+            if !self.definitions.contains(&resource) {
+                self.advise(
                     "these resources are not served; their objects are kept in the datastore",
                     resource.clone(),
-                ),
+                );
             }
             self.counts.insert(resource, count);
         }
@@ -179,6 +189,53 @@ impl ImportReport {
         }
     }
 
+    /// Returns the new value of an object of k3s' own kinds, if it has to change.
+    fn without_k3s_controllers(&mut self, key: &str, value: &[u8]) -> Option<Vec<u8>> {
+        let (group, subject) = key.split_once('/')?;
+        if ![helm::GROUP, "k3s.cattle.io"].contains(&group) {
+            return None;
+        }
+        let old: Value = serde_json::from_slice(value).ok()?;
+        // A controller of the user's own is still there to remove its finalizer.
+        if helm::is_claimed(&old) {
+            return None;
+        }
+        let mut new = old.clone();
+        remove_finalizers_of_k3s(&mut new);
+        if helm::is_traefik_of_k3s(text(&old["spec"]["chart"])) {
+            meta::set_annotation(&mut new, helm::UNMANAGED, "true");
+            self.advise(
+                "these charts of k3s itself are neither upgraded nor installed again",
+                subject.into(),
+            );
+        } else if old["kind"] == "HelmChart" && meta::annotation(&old, helm::UNMANAGED).is_none() {
+            self.advise(HELM_NEEDED, subject.into());
+        }
+        (new != old).then(|| new.to_string().into_bytes())
+    }
+
+    /// Reads kubeadm's ClusterConfiguration.
+    fn kubeadm_configuration(&mut self, configuration: &Value) {
+        self.kubeadm = configuration["networking"].clone();
+        for (section, setting) in [
+            ("/apiServer", "kube-apiserver-arg"),
+            ("/controllerManager", "kube-controller-manager-arg"),
+            ("/scheduler", "kube-scheduler-arg"),
+            ("/etcd/local", "etcd-arg"),
+        ] {
+            let flags = configuration
+                .pointer(&format!("{section}/extraArgs"))
+                .unwrap_or(&Value::Null);
+            // Up to v1beta3 they are a map, and then a list.
+            let of_map = entries(flags).map(|(name, value)| (name.as_str(), value));
+            let of_list = items(flags).iter().map(|flag| (text(&flag["name"]), &flag["value"]));
+            for (name, value) in of_map.chain(of_list) {
+                let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                self.kubeadm_flags.push((setting, format!("{name}={value}")));
+            }
+        }
+    }
+
     fn node(&mut self, node: &mut Value) {
         let minor = text(&node["status"]["nodeInfo"]["kubeletVersion"]).split('.').nth(1);
         self.kubernetes_minor = self.kubernetes_minor.max(minor.and_then(|minor| minor.parse().ok()));
@@ -192,10 +249,7 @@ impl ImportReport {
         if let Some(value) = meta::label(node, crate::operations::membership::LABEL).filter(|value| !value.is_empty()) {
             self.role_label_value = Some(value.into());
         }
-        // The controller that would remove them is part of k3s.
-        if let Some(finalizers) = node.pointer_mut("/metadata/finalizers").and_then(Value::as_array_mut) {
-            finalizers.retain(|name| !text(name).starts_with("wrangler.cattle.io/"));
-        }
+        remove_finalizers_of_k3s(node);
         keelson_machinery::patch::merge_patch(
             node,
             &serde_json::json!({"metadata": {"resourceVersion": null, "annotations": {(super::IMPORTED): ""}}}),
@@ -224,12 +278,11 @@ impl ImportReport {
                 self.root_ca = Some(text(&object["data"]["ca.crt"]).into())
             }
             ("configmaps", "kube-system", "kubeadm-config") => {
-                self.kubeadm = keelson_yaml::parse(text(&object["data"]["ClusterConfiguration"]).as_bytes())
-                    .unwrap_or_default()["networking"]
-                    .clone();
+                let configuration = keelson_yaml::parse(text(&object["data"]["ClusterConfiguration"]).as_bytes());
+                self.kubeadm_configuration(&configuration.unwrap_or_default());
             }
             ("secrets", "kube-system", "k3s-serving") => {
-                let all = keelson_machinery::tree::entries(&object["metadata"]["annotations"]);
+                let all = entries(&object["metadata"]["annotations"]);
                 self.names = all
                     .filter(|(key, _)| key.starts_with("listener.cattle.io/cn-"))
                     .map(|(_, name)| text(name).into())
@@ -258,5 +311,46 @@ impl ImportReport {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn imported(key: &str, object: &Value) -> Value {
+        let record = KeyValue {
+            key: format!("/registry/{key}").into_bytes().into(),
+            value: object.to_string().into_bytes().into(),
+            ..KeyValue::default()
+        };
+        serde_json::from_slice(&ImportReport::default().take(record).unwrap().unwrap().value).unwrap()
+    }
+
+    #[test]
+    fn only_the_kinds_of_k3s_lose_its_finalizers() {
+        let object = json!({"metadata": {"finalizers": ["wrangler.cattle.io/a", "example.com/b"]}});
+        for (key, count) in [
+            ("helm.cattle.io/helmcharts/a/b", 1),
+            ("k3s.cattle.io/etcdsnapshotfiles/a", 1),
+            ("fleet.cattle.io/bundles/a/b", 2),
+        ] {
+            assert_eq!(meta::finalizers(&imported(key, &object)).len(), count, "{key}");
+        }
+    }
+
+    #[test]
+    fn the_flags_of_kubeadm_are_read_in_both_forms() {
+        let mut report = ImportReport::default();
+        report.kubeadm_configuration(&json!({
+            "apiServer": {"extraArgs": [{"name": "oidc-issuer-url", "value": "https://a.example"}]},
+            "etcd": {"local": {"extraArgs": {"election-timeout": 5000}}},
+        }));
+        let expected = [
+            ("kube-apiserver-arg", "oidc-issuer-url=https://a.example".into()),
+            ("etcd-arg", "election-timeout=5000".into()),
+        ];
+        assert_eq!(report.kubeadm_flags, expected);
     }
 }

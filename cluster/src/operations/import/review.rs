@@ -2,15 +2,18 @@
 
 use super::keys::ImportedKeys;
 use super::report::ImportReport;
+use crate::host::standard_node::directories::kubelet_directory_obstacle;
 use crate::state::comma_separated;
+use crate::state::config::arguments::{name_of, shown};
 use crate::state::config::{Config, Settings};
+use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
 
 const EXAMPLES_MAX: usize = 20;
 
 /// Prints what carries over and what needs manual work. `node` is this machine's name.
-pub fn print(report: &mut ImportReport, keys: &ImportedKeys, settings: &Settings, node: &str) {
+pub fn print(layout: &Layout, report: &mut ImportReport, keys: &ImportedKeys, settings: &Settings, node: &str) {
     println!("These objects carry over, with their uids:");
     report
         .counts
@@ -56,12 +59,26 @@ pub fn print(report: &mut ImportReport, keys: &ImportedKeys, settings: &Settings
         );
     }
     println!("\nThis needs a hand:\n  - images are pulled again, and containers start again");
+    let api_flags = settings.kube_apiserver_arg.as_deref().unwrap_or_default();
     let settings = if keys.is_k3s {
         "copy config.yaml and registries.yaml to /etc/keelson"
     } else {
         "pass your own, a service-account-issuer too, with --kube-apiserver-arg and its like"
     };
-    println!("  - the components' flags are not in the datastore: {settings}");
+    println!("  - the components' flags do not carry over: {settings}");
+    for (setting, flag) in &report.kubeadm_flags {
+        println!("      --{setting} {}", shown(std::slice::from_ref(flag)).escape_debug());
+    }
+    let is_about_anonymous = |flag: &String| ["anonymous-auth", "authentication-config"].contains(&name_of(flag));
+    if keys.is_k3s && !api_flags.iter().any(is_about_anonymous) {
+        println!(
+            "  - k3s refuses anonymous requests, and Keelson serves them, because a join needs that: they can read \
+             /version, the health checks, cluster-info, and what you have bound to system:unauthenticated"
+        );
+    }
+    if let Some(obstacle) = kubelet_directory_obstacle(layout) {
+        println!("  - {}", obstacle.message);
+    }
     for (advice, subjects) in &report.advice {
         println!("  - {advice}");
         subjects
