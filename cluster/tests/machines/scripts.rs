@@ -54,6 +54,10 @@ pub fn cases() -> Vec<Case> {
         alone("add-ons: a runtime that Keelson does not manage", || {
             run("operator/run", &["external-runtime"])
         }),
+        alone("add-ons: Multus, thin and thick", || run("operator/run", &["multus"])),
+        alone("add-ons: Flannel, with kube-proxy in iptables mode", || {
+            run("operator/run", &["flannel"])
+        }),
         alone("setup: missing and old tools are downloaded and verified", || {
             run("operator/run", &["downloads"])
         }),
