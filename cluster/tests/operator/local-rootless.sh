@@ -97,7 +97,7 @@ keelson node off node-4
 kubectl delete node node-4
 keelson node on node-4
 kubectl get node node-4
-refuses 'give its --name: keelson' keelson down --name typo
+refuses 'your local clusters are keelson' keelson down --name typo
 keelson node exec node-2 -- sh -c 'exit 7' || status=$?
 test "$status" = 7
 END
