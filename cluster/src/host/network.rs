@@ -190,10 +190,10 @@ pub fn drop_torn_results(layout: &Layout) -> Result<()> {
     torn.try_for_each(|path| crate::state::data::delete::scratch(&path))
 }
 
-/// Writes the configuration of the network `name` on the node `own` into `folder`.
-pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path) -> Result<()> {
+/// Writes the configuration of the network `name` on the node `own` into `directory`.
+pub fn write_cni_file(directory: &Path, name: &str, own: &Peer, address_store: &Path) -> Result<()> {
     let configuration = cni_configuration(name, own, address_store, false)?;
-    write_private(&folder.join(CNI_FILE), format!("{configuration:#}").as_bytes())
+    write_private(&directory.join(CNI_FILE), format!("{configuration:#}").as_bytes())
 }
 
 fn cni_configuration(name: &str, own: &Peer, address_store: &Path, has_wireguard: bool) -> Result<serde_json::Value> {

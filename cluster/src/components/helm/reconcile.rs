@@ -29,7 +29,7 @@ const FINALIZER: &str = "keelson.io/helm-release";
 const RECHECK: Duration = Duration::from_secs(10);
 /// How long a restricted user's chart waits before it tries again to get its turn.
 const TURN_WAIT: Duration = Duration::from_secs(2);
-/// After so many failures to uninstall it, a HelmChart is deleted all the same.
+/// This is how often an uninstall may fail before its HelmChart is deleted anyway.
 const UNINSTALL_ATTEMPTS_MAX: u32 = 5;
 /// The value of `status.inputDigest` during a deletion.
 const UNINSTALL: &str = "uninstall";

@@ -137,7 +137,7 @@ fn find_obstacle(layout: &Layout, own: &Path, standard: &Path) -> Option<Obstacl
     Some(unavailable(own, standard, &cause, remedy))
 }
 
-/// Says that the mount at `standard` is this cluster's, even after the folder that it shows was replaced.
+/// Says that the mount at `standard` is this cluster's, even after the directory that it shows was replaced.
 fn taken_marker(layout: &Layout, standard: &Path) -> PathBuf {
     layout
         .run

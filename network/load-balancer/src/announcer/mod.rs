@@ -73,7 +73,8 @@ async fn follow(node_name: &str, ranges: &[IpNet], client: Client, stop: Cancell
         .batched("metadata(labels)")
         .run(stop.clone());
     let has_label = |node: &Node| node.label(objects::ENABLE_LABEL).is_some();
-    let (changed, store) = (queue.clone(), services.store());
+    let changed = queue.clone();
+    let store = services.store();
     labelled.on_event(move |event| {
         if !matches!(event, Event::Updated(old, new) if has_label(old) == has_label(new)) {
             store.keys().iter().for_each(|key| changed.add(key.to_string()));
