@@ -176,7 +176,7 @@ impl Insight {
         };
         let view = View::new(self.cluster.clone(), all, Arc::new(account::Unlimited), "");
         let following = self.events.clone().run(self.cluster.storage());
-        let sending = receivers.run(view, self.events.clone());
+        let sending = receivers.run(view, self.events.clone(), self.journal.clone());
         Ok(futures::future::join(following, sending).map(drop).boxed())
     }
 }

@@ -3,6 +3,7 @@
 //! What each receiver has been told is in the datastore. So a problem is resolved there even if it ends during a restart,
 //! and several masters rarely tell a webhook the same twice.
 
+use crate::history::Journal;
 use crate::problems::{self, EventIndex, Problem, Severity};
 use crate::view::View;
 use crate::{Options, fingerprint};
@@ -79,14 +80,15 @@ impl Receivers {
     }
 
     /// A problem is sent when two surveys in a row have it, and resolved when two lack it.
-    pub async fn run(self, view: View, events: Arc<EventIndex>) {
+    pub async fn run(self, view: View, events: Arc<EventIndex>, journal: Option<Arc<Journal>>) {
         let mut last = None;
         while !self.all.is_empty() {
             tokio::time::sleep(self.every).await;
             // A survey of a large cluster computes for too long to share a thread.
             let (view, runtime) = (view.renewed(), tokio::runtime::Handle::current());
             let events = events.clone();
-            let survey = move || runtime.block_on(problems::survey(&view, &events));
+            let journal = journal.clone();
+            let survey = move || runtime.block_on(problems::survey(&view, &events, journal.as_deref()));
             let now = match tokio::task::spawn_blocking(survey).await {
                 Ok(Ok(problems)) => Vec::from_iter(
                     problems

@@ -7,6 +7,7 @@ use crate::view::View;
 use crate::{Request, Result};
 use jiff::Timestamp;
 use keelson_machinery::tree::{entries, text};
+use keelson_storage::Revision;
 use serde_json::Value;
 use std::collections::HashMap;
 
@@ -31,6 +32,8 @@ pub struct Suspect {
     pub until: Timestamp,
     /// Whether an edit of a workload counts only if it changes the pod template.
     pub is_template_only: bool,
+    /// The revision that created the pod in trouble. A later edit of a workload has not reached it, and may be the repair.
+    pub pod_revision: Revision,
 }
 
 impl Suspect {
@@ -81,6 +84,7 @@ pub async fn recent_edits(
         let [before, after] = &versions.trees;
         let keeps_template = template(before).is_some() && template(before) == template(after);
         waiting.retain(|(_, suspect)| !(suspect.is_template_only && keeps_template));
+        waiting.retain(|(_, suspect)| template(after).is_none() || found.entry.revision < suspect.pod_revision);
         if waiting.is_empty() || is_restart(before, after) {
             continue;
         }

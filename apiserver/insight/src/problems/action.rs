@@ -219,6 +219,13 @@ impl NextStep {
         self
     }
 
+    /// Says in the text that the reader may not run the command of `action`.
+    pub fn mark_forbidden(&mut self, action: &Action) {
+        let quoted = format!("`{}`", action.command);
+        let marked = format!("{quoted} (ask an administrator).");
+        self.text = self.text.replace(&format!("{quoted}."), &marked);
+    }
+
     pub fn append(&mut self, other: NextStep) {
         if !self.text.is_empty() {
             self.text.push(' ');

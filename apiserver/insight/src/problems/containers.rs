@@ -6,6 +6,7 @@ use super::pods::Case;
 use super::problem::word;
 use super::{Action, Evidence, LogSource, NextStep, PATIENCE_SECONDS, Problem, Subject, Survey, count, quote};
 use crate::Result;
+use jiff::Timestamp;
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::collections::HashMap;
@@ -63,6 +64,17 @@ fn log_of(case: &Case<'_>, container: &str, run: &Value) -> Option<LogSource> {
         container: word(container),
         since: text(&run["startedAt"]).parse().ok(),
     })
+}
+
+/// Returns the start of a container's last run, if that was short and not its first. The cause was there by then.
+pub fn start_of_repeated_crash(status: &Value) -> Option<Timestamp> {
+    let ended = status["state"]
+        .get("terminated")
+        .or(status["lastState"].get("terminated"))?;
+    let started: Timestamp = text(&ended["startedAt"]).parse().ok()?;
+    let finished: Timestamp = text(&ended["finishedAt"]).parse().ok()?;
+    let was_short = finished.duration_since(started).as_secs() < RECOVERED_SECONDS;
+    (was_short && status["ready"] != true && count(&status["restartCount"]) > 0).then_some(started)
 }
 
 /// Returns how a pod in the phase Failed has ended.

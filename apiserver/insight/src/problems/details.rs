@@ -3,14 +3,15 @@
 use super::action::{Action, ActionType};
 use super::evidence::{Evidence, LogSource};
 use super::problem::{Problem, Subject};
-use crate::history::{self, Suspect};
-use crate::view::View;
+use crate::history::{self, Journal, Suspect};
+use crate::view::{View, built_in};
 use crate::{Insight, Result, excerpt, logs};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use keelson_kinds::Kind;
 use keelson_machinery::tree::text;
 use keelson_reports::logs::Query;
+use keelson_storage::Revision;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,29 +30,41 @@ const RECENT: SignedDuration = SignedDuration::from_hours(24);
 /// Times in a status are rounded down to seconds, and come from another clock.
 const CLOCK_SLACK: SignedDuration = SignedDuration::from_secs(2);
 
-pub async fn add(insight: &Insight, view: &View, problems: &mut Vec<Problem>) -> Result<()> {
+pub async fn add(insight: &Insight, view: &View, problems: &mut [Problem]) -> Result<()> {
     let count = problems.len().min(DETAILED_MAX);
     let detailed = &mut problems[..count];
     join_all(detailed.iter_mut().map(|problem| add_log(insight, view, problem))).await;
     add_changes(insight, view, detailed).await?;
-    problems.retain(|problem| !is_edited_since_report(problem));
     let kinds = view.kinds();
     for problem in problems {
         for action in std::mem::take(&mut problem.next_step.actions) {
             if is_allowed(view, &kinds, &action).await {
                 problem.next_step.actions.push(action);
+            } else {
+                problem.next_step.mark_forbidden(&action);
             }
         }
     }
     Ok(())
 }
 
-/// An edit that only removes fields leaves no time in `managedFields`, so the survey cannot see it.
-fn is_edited_since_report(problem: &Problem) -> bool {
-    let is_own = |change: &&Value| change["object"]["kind"] == *problem.subject.kind;
-    let last_edit = problem.changes.iter().find(is_own);
-    let edited_revision = last_edit.and_then(|change| change["revision"].as_u64());
-    problem.reported_revision.is_some() && edited_revision > problem.reported_revision
+/// Removes the problems that only an Event shows, if the history has a later edit of their object.
+///
+/// An edit that only removes fields leaves no time in `managedFields`, so the object itself does not show it.
+pub async fn remove_edited(journal: &Journal, view: &View, problems: &mut Vec<Problem>) -> Result<()> {
+    let own_edits = |problem: &Problem| -> Vec<Suspect> {
+        let own = problem
+            .reported_revision
+            .and_then(|_| suspects(problem, Revision::MAX).into_iter().next());
+        own.into_iter().collect()
+    };
+    let lists: Vec<Vec<Suspect>> = problems.iter().map(own_edits).collect();
+    let mut edits = history::recent_edits(journal, view, &lists, 1).await?.into_iter();
+    problems.retain(|problem| {
+        let last_edit = edits.next().and_then(|edits| edits.first()?["revision"].as_u64());
+        last_edit <= problem.reported_revision
+    });
+    Ok(())
 }
 
 /// A log that is forbidden or out of reach only costs the evidence.
@@ -88,8 +101,18 @@ async fn add_log(insight: &Insight, view: &View, problem: &mut Problem) {
 
 async fn add_changes(insight: &Insight, view: &View, problems: &mut [Problem]) -> Result<()> {
     let Some(journal) = &insight.journal else { return Ok(()) };
-    let suspects: Vec<Vec<Suspect>> = problems.iter().map(suspects).collect();
-    let changes = history::recent_edits(journal, view, &suspects, CHANGES_MAX).await?;
+    let mut lists = Vec::new();
+    for problem in &*problems {
+        let pod_revision = match &problem.pod {
+            Some(pod) => {
+                view.first_revision(built_in("pods")?, &pod.namespace, &pod.name)
+                    .await?
+            }
+            None => Revision::MAX,
+        };
+        lists.push(suspects(problem, pod_revision));
+    }
+    let changes = history::recent_edits(journal, view, &lists, CHANGES_MAX).await?;
     for (problem, changes) in problems.iter_mut().zip(changes) {
         // Nothing of an object can be undone while it is being deleted.
         let is_held = ["DeletionStuck", "NamespaceStuck", "ClaimInUse"].contains(&problem.reason);
@@ -104,8 +127,8 @@ async fn add_changes(insight: &Insight, view: &View, problems: &mut [Problem]) -
     Ok(())
 }
 
-/// Returns the objects whose changes may have caused a problem.
-fn suspects(problem: &Problem) -> Vec<Suspect> {
+/// Returns the objects whose changes may have caused a problem, beginning with its subject.
+fn suspects(problem: &Problem, pod_revision: Revision) -> Vec<Suspect> {
     let now = Timestamp::now();
     let earlier = |time: Timestamp, span| time.checked_sub(span).unwrap_or(time);
     let (from, until) = match problem.onset {
@@ -120,17 +143,19 @@ fn suspects(problem: &Problem) -> Vec<Suspect> {
         from,
         until,
         is_template_only: problem.is_of_container,
+        pod_revision,
     };
     let mut own = suspect(&problem.subject);
     // An object may have been deleted long before a new pod misses it.
     if !problem.affected.contains(&problem.subject) {
         own.from = from.min(earlier(now, RECENT));
     }
-    // The workloads on a lost node have not caused its loss.
-    let workloads = problem
-        .affected
-        .iter()
-        .filter(|_| !problem.subject.namespace.is_empty());
+    // The workloads on a lost node have not caused its loss, and only a StatefulSet has a say in its claims.
+    let may_be_cause = |workload: &&Subject| match problem.subject.kind.as_str() {
+        "PersistentVolumeClaim" if problem.pod.is_none() => workload.kind == "StatefulSet",
+        _ => !problem.subject.namespace.is_empty(),
+    };
+    let workloads = problem.affected.iter().filter(may_be_cause);
     let others = workloads.chain(&problem.uses).map(suspect);
     std::iter::once(own).chain(others).collect()
 }

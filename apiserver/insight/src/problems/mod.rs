@@ -32,6 +32,7 @@ pub use event_index::EventIndex;
 pub use problem::{Problem, Severity};
 
 use crate::account::Charge;
+use crate::history::Journal;
 use crate::view::{View, built_in};
 use crate::{Insight, List, Request, Result, excerpt, fingerprint};
 use action::{Action, NextStep};
@@ -106,7 +107,7 @@ struct Survey<'a> {
 }
 
 /// All problems in a view, worst first.
-pub async fn survey(view: &View, events: &EventIndex) -> Result<Vec<Problem>> {
+pub async fn survey(view: &View, events: &EventIndex, journal: Option<&Journal>) -> Result<Vec<Problem>> {
     let mut pods = view.list(built_in("pods")?).await?;
     if !view.may_list("", "pods", &view.namespace).await {
         pods.sort_by(|a, b| a.key.cmp(&b.key));
@@ -171,6 +172,9 @@ pub async fn survey(view: &View, events: &EventIndex) -> Result<Vec<Problem>> {
             || !problem.affected.is_empty()
             || problem.consequences.iter().chain([subject]).any(is_own_namespace)
     });
+    if let Some(journal) = journal {
+        Box::pin(details::remove_edited(journal, view, &mut problems)).await?;
+    }
     problems.sort_by_key(|problem| (problem.severity, problem.layer, std::cmp::Reverse(problem.pod_count)));
     Ok(problems)
 }
@@ -204,7 +208,7 @@ async fn unsettled(view: &View, kinds: &[Arc<Kind>]) -> Vec<Unsettled> {
 }
 
 pub async fn list(insight: &Insight, view: &View, request: &Request) -> Result<List> {
-    let mut problems = survey(view, &insight.events).await?;
+    let mut problems = survey(view, &insight.events, insight.journal.as_deref()).await?;
     problems.retain(|problem| request.name.is_empty() || request.name == fingerprint(&problem.identity));
     if problems.len() > PROBLEMS_MAX {
         view.warn(format!(

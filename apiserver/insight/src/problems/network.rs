@@ -3,8 +3,12 @@
 use super::services::Templates;
 use super::{Layer, Problem, Subject, Survey, decoder};
 use crate::Result;
+use keelson_kinds::stored::Object;
 use keelson_machinery::tree::{items, text};
 use std::net::IpAddr;
+
+/// The number of pods whose addresses are looked at, unless one of them is outside the ranges.
+const SAMPLED_PODS: usize = 2000;
 
 impl Survey<'_> {
     /// Finds the pods that another CNI has given addresses which the Service proxy does not take for those of pods.
@@ -26,14 +30,22 @@ impl Survey<'_> {
         };
         let decode = decoder("pods", "spec(hostNetwork),status(podIPs)")?;
         let pods = self.pods.clone();
-        let mut problem = None;
-        for object in pods.iter().filter(|pod| pod.digest.phase() == "Running") {
+        let outside_address = |object: &Object| {
             let pod = decode(object);
             let listed = items(&pod["status"]["podIPs"]).iter();
             let outside = listed
                 .filter_map(|entry| text(&entry["ip"]).parse().ok())
                 .find(is_outside);
-            let Some(ip) = outside.filter(|_| pod["spec"]["hostNetwork"] != true) else {
+            outside.filter(|_| pod["spec"]["hostNetwork"] != true)
+        };
+        let running = || pods.iter().filter(|pod| pod.digest.phase() == "Running");
+        let mut sample = running().step_by(pods.len() / SAMPLED_PODS + 1);
+        if sample.all(|pod| outside_address(pod).is_none()) {
+            return Ok(());
+        }
+        let mut problem = None;
+        for object in running() {
+            let Some(ip) = outside_address(object) else {
                 continue;
             };
             let first = || {

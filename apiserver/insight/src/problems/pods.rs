@@ -57,15 +57,6 @@ impl Case<'_> {
             .chain(items(&self.pod["spec"]["containers"]))
     }
 
-    /// Returns the onset for a pod whose workload has a newer template. That edit cannot be the cause, and may be the repair.
-    fn creation(&self) -> Option<Onset> {
-        let created: Timestamp = text(&self.pod["metadata"]["creationTimestamp"]).parse().ok()?;
-        Some(Onset {
-            earliest: created,
-            latest: created,
-        })
-    }
-
     /// Returns the period in which the pod has stopped being ready, if it ever was.
     fn onset(&self) -> Option<Onset> {
         let created: Timestamp = text(&self.pod["metadata"]["creationTimestamp"]).parse().ok()?;
@@ -76,6 +67,9 @@ impl Case<'_> {
             Err(_) => created,
         };
         // A container without a probe is ready for a moment after each restart.
+        let latest = containers::statuses(self)
+            .filter_map(containers::start_of_repeated_crash)
+            .fold(latest, Timestamp::min);
         let restarts = containers::statuses(self)
             .map(|status| count(&status["restartCount"]))
             .max();
@@ -204,7 +198,6 @@ impl Survey<'_> {
             if newest.is_some() && newest.as_deref() != case.object.label("controller-revision-hash") {
                 problem.message +=
                     " The pod still has an earlier revision of the template, and the rollout waits for it.";
-                problem.onset = case.creation();
                 let mut next_step =
                     NextStep::new("If the template is right now, delete the pod", case.subject().delete());
                 next_step.append(problem.next_step);
@@ -215,7 +208,6 @@ impl Survey<'_> {
             && let Some(job) = self.outdated_job(case).await?
         {
             problem.message += &format!(" That is in {job}, which was started with an earlier template.");
-            problem.onset = case.creation();
             let mut next_step = NextStep::new("If the template is right now, delete that Job", job.delete());
             next_step.append(problem.next_step);
             problem.next_step = next_step;

@@ -100,7 +100,9 @@ impl Survey<'_> {
             let what = format!("is pending, because StorageClass {name:.253} does not exist");
             let advice = "Create that class, or replace the claim by one of an existing class";
             let next = NextStep::new(advice, Action::list("StorageClass", "", ""));
-            return Ok(Some(subject.warning("StorageClassMissing", what, next).caused_by(name)));
+            let mut problem = subject.warning("StorageClassMissing", what, next).caused_by(name);
+            problem.uses.push(Subject::new("StorageClass", "", name));
+            return Ok(Some(problem));
         }
         let class = class.into_tree();
         let is_due = meta::annotation(claim, SELECTED_NODE).is_some() || class["volumeBindingMode"] == "Immediate";

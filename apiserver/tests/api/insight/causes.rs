@@ -36,6 +36,8 @@ async fn a_crash_has_its_log_and_its_change_for_those_who_may_read_them() {
     let restart = json!({"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}});
     admin.merge(&web, json!({"spec": {"template": restart}})).await;
     place(&admin, "default", "web-h-1", "a", waiting("CrashLoopBackOff")).await;
+    let repair = json!({"spec": {"template": {"spec": {"hostname": null}}}});
+    admin.merge(&web, repair).await;
     kubelet.add_line(&admin.get(&format!("{PODS}/web-h-1")).await.ok(), "last words");
 
     let columns = "/reason /evidence/0/lines/0 /changes/0/summary /changes/1/action /actions/0/type /actions/2/type";
@@ -60,7 +62,54 @@ async fn a_crash_has_its_log_and_its_change_for_those_who_may_read_them() {
     ] {
         let user = user_with(&cluster, "default", name, rule(resources)).await;
         shows(&user, OWN, columns, &[expected]).await;
+        let problem = list(&user, OWN).await["items"][0].take();
+        let next_step = text(&problem["nextStep"]);
+        let allowed = next_step.matches("`.").count();
+        assert_eq!(allowed, items(&problem["actions"]).len(), "{next_step}");
+        assert_eq!(allowed + next_step.matches("` (ask an administrator).").count(), 2);
     }
+}
+
+#[tokio::test]
+async fn an_edit_after_the_start_of_a_repeated_crash_is_not_blamed() {
+    let cluster = start().await;
+    let admin = cluster.admin();
+    let mut user_of_map = pod("web", json!({}));
+    user_of_map["spec"]["nodeName"] = "a".into();
+    user_of_map["spec"]["volumes"] = json!([{"name": "v", "configMap": {"name": "m"}}]);
+    admin.create(CONFIG_MAPS, config_map("m", json!({"a": "a"}))).await;
+    admin.create(PODS, user_of_map).await;
+    for (seconds_since_start, expected) in [(0, "CrashLoopBackOff create"), (10, "CrashLoopBackOff")] {
+        let started = jiff::Timestamp::now() - jiff::SignedDuration::from_secs(seconds_since_start);
+        let mut status = waiting("CrashLoopBackOff");
+        status["containerStatuses"][0]["lastState"]["terminated"]["startedAt"] =
+            keelson_machinery::time::format(started).into();
+        admin
+            .merge(&format!("{PODS}/web/status"), json!({"status": status}))
+            .await;
+        shows(&admin, OWN, "/reason /changes/0/action", &[expected]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_pending_claim_is_blamed_on_its_deleted_class_and_not_on_its_user() {
+    let cluster = start().await;
+    let admin = cluster.admin();
+    let classes = "/apis/storage.k8s.io/v1/storageclasses";
+    let class = json!({"metadata": {"name": "fast"}, "provisioner": "example.com/fast"});
+    admin.create(classes, class).await;
+    let spec = json!({"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}});
+    let claim = json!({"metadata": {"name": "data"}, "spec": spec});
+    admin
+        .create("/api/v1/namespaces/default/persistentvolumeclaims", claim)
+        .await;
+    admin.delete(&format!("{classes}/fast")).await.ok();
+    let mut user_of_claim = pod("web", json!({}));
+    user_of_claim["spec"]["volumes"] = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]);
+    user_of_claim["spec"]["automountServiceAccountToken"] = false.into();
+    admin.create(PODS, user_of_claim).await;
+    let columns = "/reason /affected/0/name /changes/0/action /changes/0/object/kind";
+    shows(&admin, OWN, columns, &["StorageClassMissing web delete StorageClass"]).await;
 }
 
 #[tokio::test]
@@ -181,8 +230,20 @@ async fn an_event_is_a_problem_until_its_object_is_edited_or_its_file_succeeds()
 
     report(&admin, "again", map("".into()), "Warning", "InvalidCorefile").await;
     shows(&admin, OWN, "/reason", &["DNSConfigurationInvalid"]).await;
+    // These push it past the problems that get their changes.
+    let crashes = ["CrashLoopBackOff"; 20];
+    for index in 0..crashes.len() {
+        place(
+            &admin,
+            "default",
+            &format!("web{index}-h-1"),
+            "a",
+            waiting("CrashLoopBackOff"),
+        )
+        .await;
+    }
     admin.merge(&format!("{CONFIG_MAPS}/m"), json!({"data": null})).await;
-    shows(&admin, OWN, "/reason", &[]).await;
+    shows(&admin, OWN, "/reason", &crashes).await;
 }
 
 #[tokio::test]
