@@ -17,5 +17,8 @@ spec:
   service: {namespace: $namespace, name: usage-adapter}
 END
 kubectl wait "apiservice/v1.usage.$namespace.example.com" --for=condition=Available=False --timeout=30s
-sleep 3
+for _ in {1..20}; do
+  if kubectl api-resources 2>&1 | grep -q "usage.$namespace.example.com"; then break; fi
+  sleep 1
+done
 kubectl delete namespace "$namespace" --wait=false

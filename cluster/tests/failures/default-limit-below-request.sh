@@ -8,7 +8,10 @@ kind: LimitRange
 metadata: {name: defaults}
 spec: {limits: [{type: Container, default: {memory: 24Mi}}]}
 END
-sleep 2
+for _ in {1..20}; do
+  if kubectl run trial --image="${demo:?}" --dry-run=server -o yaml | grep -q 24Mi; then break; fi
+  sleep 1
+done
 kubectl apply -f - <<END
 apiVersion: apps/v1
 kind: Deployment

@@ -4,7 +4,10 @@
 # Source: https://github.com/grafana/agent/issues/3373
 # Expect: pod ?-?security|baseline
 kubectl label namespace "${namespace:?}" pod-security.kubernetes.io/enforce=baseline
-sleep 2
+for _ in {1..20}; do
+  if kubectl run trial --image="${demo:?}" --privileged --dry-run=server 2>&1 | grep -q PodSecurity; then break; fi
+  sleep 1
+done
 kubectl apply -f - <<END
 apiVersion: apps/v1
 kind: DaemonSet

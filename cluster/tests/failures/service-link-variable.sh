@@ -11,7 +11,7 @@ spec:
   selector: {app: app}
   ports: [{port: 80, targetPort: 8080}]
 END
-sleep 3
+kubectl wait endpointslice -l kubernetes.io/service-name=shop --for=create --timeout=30s
 kubectl apply -f - <<END
 apiVersion: apps/v1
 kind: Deployment
