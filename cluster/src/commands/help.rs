@@ -1,6 +1,7 @@
 //! `keelson --help`, grouped by task.
 
 use clap::Command;
+use clap::error::{ContextKind, ContextValue};
 
 /// The rules that all settings of `up` and `join` share.
 pub const SETTINGS: &str = "Each setting is both a flag and a key in config.yaml, and later starts remember it. A flag whose \
@@ -47,8 +48,31 @@ pub fn grouped(command: Command) -> Command {
     ))
 }
 
+/// The commands of k3s that have another name here.
+const K3S_COMMANDS: [(&str, &str); 3] = [("server", "up"), ("agent", "join"), ("etcd-snapshot", "backup")];
+
+/// Makes the error about one of k3s' commands suggest ours.
+pub fn with_command_for_k3s(mut error: clap::Error) -> clap::Error {
+    let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    if let Some((_, ours)) = K3S_COMMANDS.iter().find(|(name, _)| unknown.as_deref() == Some(name)) {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::String((*ours).into()));
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_command_of_k3s_leads_to_ours() {
+        let command = <crate::commands::Cli as clap::CommandFactory>::command();
+        for (name, ours) in super::K3S_COMMANDS {
+            assert!(command.find_subcommand(ours).is_some());
+            let error = command.clone().try_get_matches_from(["keelson", name]).unwrap_err();
+            let message = super::with_command_for_k3s(error).to_string();
+            assert!(message.contains(&format!("'{ours}'")), "{message}");
+        }
+    }
+
     #[test]
     fn each_command_is_in_one_group() {
         let command = <crate::commands::Cli as clap::CommandFactory>::command();

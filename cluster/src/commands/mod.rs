@@ -222,7 +222,7 @@ pub fn run() -> Result<()> {
     if let Ok(matches) = &matches {
         crate::state::config::shown_flags::record_command_line(&command, matches);
     }
-    let matches = matches.unwrap_or_else(|error| error.exit());
+    let matches = matches.unwrap_or_else(|error| help::with_command_for_k3s(error).exit());
     let parsed = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
     let cluster_name = matches
         .subcommand()
