@@ -102,7 +102,7 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
         let source = match state.origins.get(key) {
             // Its flag only chose the first value.
             Some(_) if key == "kubernetes" && known.is_some() => "the cluster",
-            Some(origin) => &*origin.source,
+            Some(origin) => &origin.describe(),
             None if defaults[key] == *value || known.is_none() => "default",
             None if setting.scope == Scope::Cluster => "the cluster",
             None => "remembered",

@@ -427,6 +427,12 @@ fn a_flag_adds_to_a_list_in_the_files_also_at_later_starts() {
     assert_eq!(lists(file, &["--disable"])[1], json!([]));
     assert_eq!(lists(file, &[])[1], json!(["ingress"]));
 
+    let combined = machine.resolve(None, file, &flags).unwrap();
+    assert_eq!(
+        combined.origins["node-taint"].describe(),
+        "configuration files, command line"
+    );
+
     let replaced = machine.resolve(None, "node-external-ip: 192.0.2.8", &["--node-external-ip=192.0.2.9"]);
     assert!(replaced.unwrap().notes[0].ends_with("drops 192.0.2.8)"));
     let set = machine.start("kubelet-arg: [node-labels=a=1]", &["--kubelet-arg=node-labels+=b=2"]);

@@ -74,6 +74,17 @@ pub struct Origin {
     pub added_by_flag: Vec<String>,
 }
 
+impl Origin {
+    /// Returns the source for the user. A list that a flag has added to has two.
+    pub fn describe(&self) -> String {
+        match self.source.as_str() {
+            source if self.added_by_flag.is_empty() => source.into(),
+            FLAG => format!("configuration files, {FLAG}"),
+            files => format!("{files}, {FLAG}"),
+        }
+    }
+}
+
 /// The settings of one start.
 pub struct Config {
     pub settings: Settings,
