@@ -45,7 +45,8 @@ if [ -z "${KEELSON_BINARY:-}" ]; then
   check_portability
 fi
 export KEELSON_BINARY KEELSON_TARGET=${KEELSON_TARGET:-$(target_folder)}
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$KEELSON_ROOT" log -1 --format=%ct 2>/dev/null || date +%s)}
+# Exported, it would make static.sh compile again all that depends on C code.
+source_time=${SOURCE_DATE_EPOCH:-$(git -C "$KEELSON_ROOT" log -1 --format=%ct 2>/dev/null || date +%s)}
 version=$("$KEELSON_BINARY" --version | awk '{print $2}')
 arch=$(dpkg --print-architecture)
 out=$(realpath -m "${1:-$KEELSON_TARGET/keelson-$version}")
@@ -90,7 +91,7 @@ package=$(KEELSON_LICENSES=$out/licenses-$arch.txt "$KEELSON_ROOT/cluster/packag
 mv "$package" "$out/keelson_${version}_$arch.deb"
 # The package's /usr, for /usr/local. `keelson up` writes the unit.
 dpkg-deb --extract "$out/keelson_${version}_$arch.deb" "$work/tree"
-tar -C "$work/tree/usr" --sort=name --mtime="@$SOURCE_DATE_EPOCH" -c bin share |
+tar -C "$work/tree/usr" --sort=name --mtime="@$source_time" -c bin share |
   gzip -n "-${KEELSON_GZIP_LEVEL:-9}" >"$out/keelson_${version}_$arch.tar.gz"
 install -m 0755 "$KEELSON_ROOT/cluster/install.sh" "$out"
 "$KEELSON_ROOT/cluster/static.sh" "$out" "${KEELSON_RELEASE_URL:-http://localhost:8000}"
