@@ -82,6 +82,17 @@ async fn no_controller_runs_by_default_and_the_binaries_end_with_the_suite() {
     suite.shell.wait_until_idle().await;
 }
 
+#[test]
+fn the_scripts_print_the_help_of_the_servers_without_the_binary() {
+    let shell = Shell::new();
+    shell.run(
+        0,
+        "keelson test envtest --dir . && for name in etcd kube-apiserver; do
+           ./$name --help --help >expected && sed '$d' $name >alone && sh alone --help | diff expected - || exit 1
+         done",
+    );
+}
+
 #[tokio::test]
 async fn cleanup_and_resets_work_on_etcd_and_the_binaries_end_with_the_command() {
     let mut suite = Suite::start("exec keelson test envtest --controllers cleanup --").await;

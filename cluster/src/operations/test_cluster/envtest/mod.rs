@@ -1,6 +1,6 @@
 //! Stands in for the binaries that controller-runtime's envtest starts.
 //!
-//! Each is a short script that runs `keelson test envtest --as NAME`. So a binary that is merely named `kube-apiserver`
+//! Each is a script that runs `keelson test envtest --as NAME`. So a binary that is merely named `kube-apiserver`
 //! stays a production server, and an archive needs no links, which setup-envtest would not unpack.
 
 pub mod roles;
@@ -12,6 +12,7 @@ use crate::host::child;
 use keelson_print::eprintln;
 use keelson_process::program::own_binary;
 use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_test_cluster::parse_server_flags;
 use std::collections::HashSet;
 use std::ffi::OsString;
 use std::path::Path;
@@ -37,7 +38,12 @@ pub fn write_assets(directory: &Path, settings: &Settings, has_owner: bool) -> R
         flags.push(format!("--owner={}", directory.display()));
     }
     let flags: String = flags.iter().map(|flag| shell_word(flag) + " ").collect();
-    for name in ["etcd", "kube-apiserver", "kubectl"] {
+    let server_help = parse_server_flags(["kube-apiserver", "--help"].map(OsString::from).into()).err();
+    for (name, help) in [
+        ("etcd", Some(keelson_kvstore_cli::flag_help())),
+        ("kube-apiserver", server_help.map(|help| help.to_string())),
+        ("kubectl", None),
+    ] {
         let path = directory.join(name);
         if path.exists() && !is_own_script(&path) {
             if name == "kubectl" {
@@ -45,10 +51,16 @@ pub fn write_assets(directory: &Path, settings: &Settings, has_owner: bool) -> R
             }
             return Err(format!("it has another {name}, which stays: choose an empty directory")).context(step);
         }
-        let script = format!("{SCRIPT_HEAD}exec {binary} test envtest --as={name} {flags}-- \"$@\"\n");
+        let help = help.as_deref().map(line_that_prints_help).unwrap_or_default();
+        let script = format!("{SCRIPT_HEAD}{help}exec {binary} test envtest --as={name} {flags}-- \"$@\"\n");
         keelson_stdx::atomic::write_unsynced(&path, script.as_bytes(), 0o755).context(step)?;
     }
     Ok(())
+}
+
+/// envtest reads the help of both servers before each start, and the shell prints it faster than the binary loads.
+fn line_that_prints_help(help: &str) -> String {
+    format!("[ \"$*\" != --help ] || {{ printf %s {}; exit; }}\n", shell_word(help))
 }
 
 const SCRIPT_HEAD: &str = "#!/bin/sh\n# Written by `keelson test envtest`.\n";

@@ -106,7 +106,6 @@ fn run_api_server(settings: &Settings, owner: Option<&Path>, arguments: &[OsStri
     let mut line = vec![OsString::from("kube-apiserver")];
     line.extend_from_slice(arguments);
     line.extend(settings.server_flags().map(OsString::from));
-    // envtest reads the help before each start, which must not wait for the files of the settings.
     if arguments.iter().any(|argument| argument == "--help")
         && let Err(help) = parse_server_flags(line.clone())
     {
