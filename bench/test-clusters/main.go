@@ -63,6 +63,7 @@ func main() {
 	keelson := flag.String("keelson", "keelson", "Keelson's binary")
 	etcd := flag.String("etcd", "", "the stock etcd")
 	apiServer := flag.String("apiserver", "", "the stock kube-apiserver; without it, only Keelson is measured")
+	floorServer := flag.String("floor", "", "the program in the directory floor")
 	rounds := flag.Int("rounds", 5, "the number of rounds")
 	flag.Parse()
 	// Without a logger, controller-runtime prints a stack after 30 seconds.
@@ -70,24 +71,27 @@ func main() {
 
 	ours := &figures{samples: map[string][]float64{}}
 	stock := &figures{samples: map[string][]float64{}}
+	floor := &figures{samples: map[string][]float64{}}
 	assets := strings.TrimSpace(string(keelsonTest(*keelson, "envtest", "--dir", must(os.MkdirTemp("", "assets")))))
 	for range *rounds {
 		measureEnvtest(ours, filepath.Join(assets, "etcd"), filepath.Join(assets, "kube-apiserver"), flag.Args())
 		if *apiServer != "" {
 			measureEnvtest(stock, *etcd, *apiServer, flag.Args())
+			measureEnvtest(floor, *floorServer, *floorServer, flag.Args())
 		}
 		measureOneCluster(ours, *keelson)
 		measureManyClusters(ours, *keelson)
 	}
 
-	fmt.Printf("| median of %d rounds, and range | Keelson | stock | ratio |\n|---|---|---|---|\n", *rounds)
+	fmt.Printf("| median of %d rounds, and range | Keelson | stock | ratio | floor | its ratio |\n|---|---|---|---|---|---|\n", *rounds)
 	for _, row := range ours.rows {
 		ourMedian, ourCell := ours.summary(row)
 		if stock.samples[row] == nil {
-			fmt.Printf("| %s | %s | – | – |\n", row, ourCell)
+			fmt.Printf("| %s | %s | – | – | – | – |\n", row, ourCell)
 			continue
 		}
 		stockMedian, stockCell := stock.summary(row)
-		fmt.Printf("| %s | %s | %s | %.1fx |\n", row, ourCell, stockCell, stockMedian/ourMedian)
+		floorMedian, floorCell := floor.summary(row)
+		fmt.Printf("| %s | %s | %s | %.1fx | %s | %.1fx |\n", row, ourCell, stockCell, stockMedian/ourMedian, floorCell, stockMedian/floorMedian)
 	}
 }
