@@ -79,7 +79,7 @@ async fn an_edit_after_the_start_of_a_repeated_crash_is_not_blamed() {
     user_of_map["spec"]["volumes"] = json!([{"name": "v", "configMap": {"name": "m"}}]);
     admin.create(CONFIG_MAPS, config_map("m", json!({"a": "a"}))).await;
     admin.create(PODS, user_of_map).await;
-    for (seconds_since_start, expected) in [(0, "CrashLoopBackOff create"), (10, "CrashLoopBackOff")] {
+    for (seconds_since_start, expected) in [(0, "CrashLoopBackOff create"), (25, "CrashLoopBackOff")] {
         let started = jiff::Timestamp::now() - jiff::SignedDuration::from_secs(seconds_since_start);
         let mut status = waiting("CrashLoopBackOff");
         status["containerStatuses"][0]["lastState"]["terminated"]["startedAt"] =
