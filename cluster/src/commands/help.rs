@@ -2,6 +2,7 @@
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue};
+use std::ffi::OsStr;
 
 /// The rules that all settings of `up` and `join` share.
 pub const SETTINGS: &str = "Each setting is both a flag and a key in config.yaml, and later starts remember it. A flag whose \
@@ -51,9 +52,10 @@ pub fn grouped(command: Command) -> Command {
 /// The commands of k3s that have another name here.
 const K3S_COMMANDS: [(&str, &str); 3] = [("server", "up"), ("agent", "join"), ("etcd-snapshot", "backup")];
 
-/// Makes the error about one of k3s' commands suggest ours.
-pub fn with_command_for_k3s(mut error: clap::Error) -> clap::Error {
+/// Makes the error about one of k3s' commands suggest ours, unless that word follows another command.
+pub fn with_command_for_k3s(mut error: clap::Error, first_argument: &OsStr) -> clap::Error {
     let unknown = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    let unknown = unknown.filter(|name| first_argument == name.as_str());
     if let Some((_, ours)) = K3S_COMMANDS.iter().find(|(name, _)| unknown.as_deref() == Some(name)) {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::String((*ours).into()));
     }
@@ -68,8 +70,12 @@ mod tests {
         for (name, ours) in super::K3S_COMMANDS {
             assert!(command.find_subcommand(ours).is_some());
             let error = command.clone().try_get_matches_from(["keelson", name]).unwrap_err();
-            let message = super::with_command_for_k3s(error).to_string();
+            let message = super::with_command_for_k3s(error, name.as_ref()).to_string();
             assert!(message.contains(&format!("'{ours}'")), "{message}");
+
+            let nested = command.clone().try_get_matches_from(["keelson", "node", name]);
+            let message = super::with_command_for_k3s(nested.unwrap_err(), "node".as_ref()).to_string();
+            assert!(!message.contains(&format!("'{ours}'")), "{message}");
         }
     }
 

@@ -218,11 +218,12 @@ pub fn run() -> Result<()> {
         println!("{version}");
         return Ok(());
     }
+    let first_argument = arguments.get(1).cloned().unwrap_or_default();
     let matches = command.try_get_matches_from_mut(explain::separate_kind_and_name(arguments));
     if let Ok(matches) = &matches {
         crate::state::config::shown_flags::record_command_line(&command, matches);
     }
-    let matches = matches.unwrap_or_else(|error| help::with_command_for_k3s(error).exit());
+    let matches = matches.unwrap_or_else(|error| help::with_command_for_k3s(error, &first_argument).exit());
     let parsed = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
     let cluster_name = matches
         .subcommand()
