@@ -354,10 +354,17 @@ impl Cluster {
         }
     }
 
-    /// All of them, from nothing.
+    /// Forms a group from nothing, and returns when each member has applied its first membership.
     pub async fn form(count: u64) -> Self {
         let mut cluster = Self::of(count);
         cluster.start_all().await;
+        // A follower knows its leader before it applies anything, and lists no members until then.
+        wait("a founder does not know the others", || {
+            cluster
+                .running()
+                .all(|(_, node)| node.members().members.len() == cluster.formed.len())
+        })
+        .await;
         cluster
     }
 
