@@ -109,7 +109,8 @@ impl Sources<'_> {
         let fields = facts.fields.iter().map(|history| self.field_row(&head, history));
         Ok(format!(
             "Type {{ name: \"io.k8s.{name}\", doc: {:?}, atomic: {}, type_meta: {}, minors: {:?}, fields: &[\n{}], \
-             by_tag: &{by_tag:?}, at_tag: &{at_tag:?}, name_lengths: &{name_lengths:?}, shown_absent: 0 }}.completed(),\n",
+             by_tag: &{by_tag:?}, at_tag: &{at_tag:?}, name_lengths: &{name_lengths:?}, shown_absent: 0, \
+             omitted_if_empty: 0, omitted_if_zero: 0, unwritten_if_absent: 0 }}.completed(),\n",
             self.descriptions.get(name, head.minors.first),
             head.value("map") == Some("atomic"),
             head.is("typemeta"),

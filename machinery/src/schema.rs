@@ -162,6 +162,12 @@ pub struct Type {
     pub(crate) name_lengths: &'static [u8],
     /// A bit for each field that JSON may show although the message lacks it.
     pub(crate) shown_absent: u64,
+    /// A bit for each string that JSON leaves out when it is empty.
+    pub(crate) omitted_if_empty: u64,
+    /// A bit for each integer and boolean that JSON leaves out when it is zero.
+    pub(crate) omitted_if_zero: u64,
+    /// A bit for each field that the message lacks when the tree does.
+    pub(crate) unwritten_if_absent: u64,
 }
 
 impl Type {
@@ -174,8 +180,18 @@ impl Type {
         let mut index = 0;
         while index < self.fields.len() {
             let field = &self.fields[index];
-            if !field.omit_empty || !field.pointer && matches!(field.shape, Shape::Single) {
-                self.shown_absent |= 1 << index;
+            let is_plain = !field.pointer && matches!(field.shape, Shape::Single);
+            // A reader puts the revision in the place of the empty resourceVersion that is stored.
+            let is_omitted = is_plain && field.omit_empty && !matches!(field.json.as_bytes(), b"resourceVersion");
+            match field.kind {
+                Kind::String if is_omitted => self.omitted_if_empty |= 1 << index,
+                Kind::Bool | Kind::Int32 | Kind::Int64 if is_omitted => self.omitted_if_zero |= 1 << index,
+                _ if is_plain || !field.omit_empty => self.shown_absent |= 1 << index,
+                _ => {}
+            }
+            // An inlined message and the text of `fieldsV1` stand under other names.
+            if !is_plain && !field.json.is_empty() && !matches!(field.kind, Kind::FieldsV1) {
+                self.unwritten_if_absent |= 1 << index;
             }
             index += 1;
         }
@@ -247,6 +263,9 @@ pub fn get(id: TypeId) -> &'static Type {
         at_tag: &[],
         name_lengths: &[],
         shown_absent: 0,
+        omitted_if_empty: 0,
+        omitted_if_zero: 0,
+        unwritten_if_absent: 0,
     };
     // Every TypeId comes from the table; a foreign one has no fields rather than a panic.
     table::TYPES.get(usize::from(id.0)).unwrap_or(&EMPTY)

@@ -153,6 +153,16 @@ impl<O: Output> Reader<O> {
             let Some((index, slot)) = t.tag_index(record.tag).and_then(|i| Some((i, slots.get_mut(i)?))) else {
                 continue;
             };
+            // Go writes every zero, so these are most of the records. Of several records, the last one counts.
+            let omitted = match record.payload {
+                Payload::Bytes([]) => t.omitted_if_empty,
+                Payload::Varint(0) => t.omitted_if_zero,
+                _ => 0,
+            };
+            if omitted & (1 << index) != 0 {
+                due &= !(1 << index);
+                continue;
+            }
             due |= 1 << index;
             if slot.end == 0 {
                 slot.start = record.start as u32;

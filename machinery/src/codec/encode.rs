@@ -50,7 +50,9 @@ fn message(
         }
     }
     for i in t.by_tag.iter().copied().map(usize::from) {
-        if let (Some(field), Some(value)) = (t.fields.get(i), values.get(i)) {
+        if let (Some(field), Some(value)) = (t.fields.get(i), values.get(i))
+            && (value.is_some() || t.unwritten_if_absent & (1 << i) == 0)
+        {
             put_field(field, object, *value, out, depth)?;
         }
     }

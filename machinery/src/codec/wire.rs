@@ -45,10 +45,14 @@ impl<'a> Records<'a> {
     }
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn varint(&mut self) -> Result<u64, Error> {
-        match self.data.get(self.at) {
-            Some(&byte) if byte < 0x80 => {
+        match self.data.get(self.at..) {
+            Some(&[byte @ ..0x80, ..]) => {
                 self.at += 1;
                 Ok(u64::from(byte))
+            }
+            Some(&[low, high @ ..0x80, ..]) => {
+                self.at += 2;
+                Ok(u64::from(low & 0x7f) | (u64::from(high) << 7))
             }
             _ => self.long_varint(),
         }
