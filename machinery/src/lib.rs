@@ -23,6 +23,7 @@ pub mod regexp;
 pub mod resources;
 pub mod schema;
 pub mod size;
+pub mod sparse;
 pub mod status;
 pub mod strategic;
 pub mod strict;

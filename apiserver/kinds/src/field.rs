@@ -2,6 +2,7 @@
 //! (upstream: apimachinery/pkg/util/validation/field).
 use super::internal;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::sparse::NameFilter;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::tree;
 use keelson_upstream::{Features, Gate};
@@ -31,6 +32,7 @@ enum Step<'p> {
 #[derive(Clone, Copy)]
 pub struct Field<'p, 'v> {
     pub value: &'v Value,
+    names: NameFilter,
     parent: Option<&'p Field<'p, 'v>>,
     step: Step<'p>,
 }
@@ -55,6 +57,7 @@ impl<'p, 'v> Field<'p, 'v> {
     pub fn root(value: &'v Value) -> Self {
         Field {
             value,
+            names: NameFilter::ANY,
             parent: None,
             step: Step::Root(None),
         }
@@ -90,17 +93,29 @@ impl<'p, 'v> Field<'p, 'v> {
         keelson_machinery::work::step(1);
         Field {
             value,
+            names: NameFilter::ANY,
             parent: Some(self),
             step,
         }
     }
     /// The field of that name; its value is null where it is absent.
     pub fn at<'s>(&'s self, name: &'s str) -> Field<'s, 'v> {
-        self.below(&self.value[name], Step::Name(name))
+        self.below(self.names.get(self.value, name), Step::Name(name))
+    }
+    /// Returns the same field, prepared to be asked for many names that it lacks.
+    pub fn sparse(&self) -> Field<'p, 'v> {
+        Field {
+            names: NameFilter::of(self.value),
+            ..*self
+        }
     }
     /// The same place with another value, for what is checked in another form than it has in the object.
     pub fn with(&self, value: &'v Value) -> Field<'p, 'v> {
-        Field { value, ..*self }
+        Field {
+            value,
+            names: NameFilter::ANY,
+            ..*self
+        }
     }
     pub fn items<'s>(&'s self) -> impl DoubleEndedIterator<Item = Field<'s, 'v>> + ExactSizeIterator {
         let items = self.value.as_array().map_or(&[][..], Vec::as_slice).iter().enumerate();

@@ -2,6 +2,7 @@
 use super::{Additional, DEPTH_MAX, Lacks, Rule, Schema, Type, Values};
 use crate::regexp::Pattern;
 use crate::schema::ListType;
+use crate::sparse::SparseObject;
 use crate::tree::{strings, text};
 use serde_json::Value;
 
@@ -25,6 +26,7 @@ fn below(v: &Value, depth: usize) -> Option<String> {
     if depth > DEPTH_MAX {
         return Some(format!("schema nests deeper than {DEPTH_MAX}"));
     }
+    let v = &SparseObject::new(v);
     let own = own(v);
     if own.is_some() {
         return own;
@@ -38,7 +40,7 @@ fn below(v: &Value, depth: usize) -> Option<String> {
 }
 
 /// What is wrong with the keywords of one node.
-fn own(v: &Value) -> Option<String> {
+fn own(v: &SparseObject) -> Option<String> {
     if let Some(found) = NOT_SUPPORTED
         .into_iter()
         .find(|k| !is_nothing(&v[if *k == "schema" { "$schema" } else { *k }]))
@@ -57,13 +59,14 @@ pub(super) fn schema(v: &Value, depth: usize) -> Result<Schema, String> {
     if depth > DEPTH_MAX {
         return Err(format!("schema nests deeper than {DEPTH_MAX}"));
     }
+    let v = &SparseObject::new(v);
     if let Some(why) = own(v) {
         return Err(why);
     }
     let mut out = Schema {
         kind: kind(text(&v["type"]))?,
         nullable: flag(v, "nullable"),
-        default: v.get("default").filter(|d| !d.is_null()).cloned(),
+        default: Some(&v["default"]).filter(|d| !d.is_null()).cloned(),
         preserve_unknown: flag(v, "x-kubernetes-preserve-unknown-fields"),
         embedded: flag(v, "x-kubernetes-embedded-resource"),
         int_or_string: flag(v, "x-kubernetes-int-or-string"),
@@ -127,7 +130,7 @@ fn lacks(schema: &Schema) -> Lacks {
     })
 }
 
-fn values(v: &Value, depth: usize) -> Result<Option<Values>, String> {
+fn values(v: &SparseObject, depth: usize) -> Result<Option<Values>, String> {
     let number = |key: &str| v[key].as_f64();
     let count = |key: &str| v[key].as_i64();
     let all = |key: &str| -> Result<Vec<Schema>, String> {
@@ -194,6 +197,6 @@ fn is_nothing(v: &Value) -> bool {
         _ => false,
     }
 }
-fn flag(v: &Value, key: &str) -> bool {
+fn flag(v: &SparseObject, key: &str) -> bool {
     v[key] == true
 }

@@ -8,11 +8,14 @@ use std::collections::HashSet;
 
 /// An extension that is for one type only.
 fn only_for(schema: &Field, extension: &str, expected: &str, errors: &mut Errors) {
-    let (is_used, kind) = (schema.at(extension).is_set(), schema.at("type"));
+    if !schema.at(extension).is_set() {
+        return;
+    }
+    let kind = schema.at("type");
     let why = format!("must be {expected} if {extension} is specified");
-    if is_used && kind.text().is_empty() {
+    if kind.text().is_empty() {
         kind.required(&why, errors);
-    } else if is_used && kind.text() != expected {
+    } else if kind.text() != expected {
         kind.invalid(&why, errors);
     }
 }

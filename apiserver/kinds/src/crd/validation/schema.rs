@@ -6,8 +6,10 @@ use super::{defaults, go_format, lists, structural};
 use crate::field::{Errors, Field};
 use keelson_cel::rules::Site;
 use keelson_machinery::codec::is_original;
+use keelson_machinery::sparse::SparseObject;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::structural as read;
+use keelson_machinery::tree::{entries, items};
 use serde_json::Value;
 
 pub(super) const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
@@ -151,6 +153,7 @@ fn check(schema: &Field, place: Place, site: Option<Site>, asked: &Asked, rules:
     if !schema.is_set() {
         return;
     }
+    let schema = &schema.sparse();
     let start = errors.len();
     keywords(schema, place, asked, errors);
     let (properties, others) = (schema.at("properties"), schema.at("additionalProperties"));
@@ -262,19 +265,20 @@ pub(super) fn any(schema: &Value, is_such: &dyn Fn(&Value) -> bool) -> bool {
     let lists = ["allOf", "anyOf", "oneOf", "items"];
     let maps = ["properties", "patternProperties", "definitions", "dependencies"];
     let single = ["items", "not", "additionalProperties", "additionalItems"];
-    schema.is_object()
-        && (is_such(schema)
-            || single.iter().any(|key| any(&schema[key], is_such))
-            || lists
-                .iter()
-                .any(|key| schema[key].as_array().into_iter().flatten().any(|s| any(s, is_such)))
-            || maps.iter().any(|key| {
-                schema[key]
-                    .as_object()
-                    .into_iter()
-                    .flatten()
-                    .any(|(_, s)| any(s, is_such))
-            }))
+    if !schema.is_object() {
+        return false;
+    }
+    let keywords = SparseObject::new(schema);
+    is_such(schema)
+        || single.iter().any(|key| any(&keywords[key], is_such))
+        || lists
+            .iter()
+            .flat_map(|key| items(&keywords[key]))
+            .any(|s| any(s, is_such))
+        || maps
+            .iter()
+            .flat_map(|key| entries(&keywords[key]))
+            .any(|(_, s)| any(s, is_such))
 }
 
 /// An error about a value within a schema, as the value's own checks word it.

@@ -40,6 +40,7 @@ pub fn validate(schema: &Field) -> Errors {
 }
 
 fn form(schema: &Field, level: Level, errors: &mut Errors) {
+    let schema = &schema.sparse();
     let (kind, item, others) = (schema.at("type"), schema.at("items"), schema.at("additionalProperties"));
     if item.value.is_object() {
         form(&item, Level::Item, errors);
@@ -64,7 +65,7 @@ fn form(schema: &Field, level: Level, errors: &mut Errors) {
             schema.at(extension).invalid(why, errors);
         }
     }
-    values(schema, names_types(schema.value), true, errors);
+    values(schema, names_types(schema), true, errors);
     if is_embedded && kind.text() != "object" {
         let why = "must be object if x-kubernetes-embedded-resource is true";
         match kind.text() {
@@ -119,8 +120,8 @@ fn is_plain_metadata(schema: Option<&Value>) -> bool {
 }
 
 /// Whether `anyOf` says that a value is an integer or a string.
-fn names_types(schema: &Value) -> bool {
-    schema["anyOf"] == *INTEGER_AND_STRING
+fn names_types(schema: &Field) -> bool {
+    *schema.at("anyOf").value == *INTEGER_AND_STRING
 }
 
 /// What is asked of values, here and in `allOf` and the like. An `anyOf` that `may_name_types` is passed over; where
@@ -130,7 +131,7 @@ fn values(schema: &Field, may_name_types: bool, is_form: bool, errors: &mut Erro
         schema.at("anyOf").items().for_each(|s| nested(&s, false, errors));
     }
     for (i, inner) in schema.at("allOf").items().enumerate() {
-        nested(&inner, i == 0 && is_form && names_types(inner.value), errors);
+        nested(&inner, i == 0 && is_form && names_types(&inner), errors);
     }
     schema.at("oneOf").items().for_each(|s| nested(&s, false, errors));
     nested(&schema.at("not"), false, errors);

@@ -24,7 +24,7 @@ pub fn validate(spec: &Field, old: &Value, asked: &Asked, errors: &mut Errors) {
     let versions = spec.at("versions");
     let all = items(versions.value);
     let first = all.first().unwrap_or(&Value::Null);
-    let is_everywhere = |key: &&str| !all.is_empty() && all.iter().all(|v| is_alike(&v[*key], &first[*key]));
+    let is_everywhere = |key: &&str| !all.is_empty() && all.iter().skip(1).all(|v| is_alike(&v[*key], &first[*key]));
     let shared: Vec<&str> = SHARED.iter().map(|(key, _)| *key).filter(is_everywhere).collect();
     let is_shared = |key: &str| shared.contains(&key);
     let before = by_key(&old["spec"]["versions"], "name");
