@@ -21,8 +21,6 @@ use serde_json::Value;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 
-/// The protobuf tag of a definition's `spec`.
-const SPEC_TAG: u32 = 2;
 const SUBRESOURCE_VERBS: &[&str] = &["get", "patch", "update"];
 
 /// What is particular to a custom kind in one version.
@@ -112,7 +110,7 @@ pub fn kinds(
             let (metadata, names) = (&definition["metadata"], &definition["status"]["acceptedNames"]);
             // After a test cluster is reset, one generation can come to stand for another spec.
             let message = codec::unwrap_envelope(stored).map_or(&[][..], |envelope| envelope.raw);
-            let spec = crate::stored::digest::field(message, SPEC_TAG);
+            let spec = crate::stored::digest::field(message, crate::stored::SPEC_TAG);
             let checksum = BuildHasherDefault::<DefaultHasher>::new().hash_one(spec);
             format!("{} {} {checksum} {names}", metadata["uid"], metadata["generation"])
         },

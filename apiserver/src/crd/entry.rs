@@ -32,15 +32,13 @@ impl Entry {
             || super::conversion::WebhookConverter::for_conversion(&definition["spec"]["conversion"], dialer);
         let (kinds, stored) = match same {
             Some(before) => (before.kinds.clone(), before.stored.clone()),
-            None => (
-                keelson_kinds::custom::kinds(
-                    &definition,
-                    &object.value.unpack(),
-                    before.map_or(&[], |b| &b.kinds),
-                    converter(),
-                ),
-                keelson_kinds::custom::stored_kind(&definition, &object.value.unpack(), converter()),
-            ),
+            None => {
+                let bytes = object.value.unpack();
+                (
+                    keelson_kinds::custom::kinds(&definition, &bytes, before.map_or(&[], |b| &b.kinds), converter()),
+                    keelson_kinds::custom::stored_kind(&definition, &bytes, converter()),
+                )
+            }
         };
         Some(Entry {
             definition,

@@ -167,7 +167,5 @@ async fn finish(registry: &Arc<Registry>, entry: &Entry) -> Result<Option<Durati
 async fn write(registry: &Arc<Registry>, entry: &Entry, status: &Value) -> Result<(), ApiError> {
     let mut request = Registry::internal(kind()?, "", entry.name());
     request.subresource = "status".into();
-    let version = meta::resource_version(&entry.definition);
-    let set_status = |object: &mut Value| object["status"] = status.clone();
-    registry.modify(&request, version, set_status).await
+    registry.replace_status(&request, &entry.definition, status).await
 }

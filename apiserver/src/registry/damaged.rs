@@ -17,6 +17,7 @@ fn unreadable(request: &WriteRequest, stored: keelson_storage::KeyValue, why: &s
         bytes: stored.value,
         is_stale: false,
         is_cached: false,
+        has_partial_spec: false,
     }
 }
 

@@ -19,6 +19,7 @@ pub(crate) mod renewal;
 mod scale;
 mod series;
 pub(crate) mod size;
+mod status;
 mod update;
 
 use caches::CustomCaches;
@@ -107,6 +108,8 @@ pub struct Current {
     pub is_stale: bool,
     /// It is from the watch cache, and may be outdated.
     pub is_cached: bool,
+    /// `value` lacks parts of the spec, so a write takes the spec from `bytes`.
+    pub has_partial_spec: bool,
 }
 
 pub struct Registry {

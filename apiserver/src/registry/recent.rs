@@ -105,6 +105,7 @@ impl Registry {
             bytes: kv.value,
             is_stale: kv.is_stale,
             is_cached,
+            has_partial_spec: false,
         }))
     }
 

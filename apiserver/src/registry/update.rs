@@ -150,7 +150,10 @@ impl Registry {
         stored::set_gvk(r, &mut new);
         managed_fields::settle(r, old, &mut new)?;
         let last = is_finished(r, &new, old).then(|| new.clone());
-        let bytes = stored::encode(r, new).await?;
+        let mut bytes = stored::encode(r, new).await?;
+        if current.has_partial_spec {
+            bytes = stored::with_spec_of(&bytes, &current.bytes).map_err(|error| stored::damaged(r, &error))?;
+        }
         if let Some(last) = last.filter(|_| !ask.dry_run) {
             let gone = self.remove_finished(ask, current, last).await?;
             return Ok(gone.map(Written::Tree));

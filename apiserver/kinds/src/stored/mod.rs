@@ -152,9 +152,57 @@ pub fn to_bytes(kind: &Kind, mut value: Value) -> Result<Vec<u8>, ApiError> {
     }
 }
 
+/// The number of the field `spec` in the message of every kind that has one.
+pub(crate) const SPEC_TAG: u32 = 2;
+
+/// Returns a stored object with the spec of another. Both must be messages of one type, and readable.
+pub fn with_spec_of(object: &[u8], other: &[u8]) -> Result<Vec<u8>, codec::Error> {
+    let envelope = codec::unwrap_envelope(object)?;
+    let other_message = codec::unwrap_envelope(other)?.raw;
+    let mut message = Vec::with_capacity(envelope.raw.len() + other_message.len());
+    // The order of the tags is kept, so that equal objects have equal bytes.
+    for (source, tags) in [
+        (envelope.raw, 1..=SPEC_TAG - 1),
+        (other_message, SPEC_TAG..=SPEC_TAG),
+        (envelope.raw, SPEC_TAG + 1..=u32::MAX),
+    ] {
+        let mut records = codec::wire::Records::new(source);
+        while let Some(record) = records.next_record()? {
+            if tags.contains(&record.tag) {
+                message.extend_from_slice(source.get(record.start..record.end).unwrap_or_default());
+            }
+        }
+    }
+    let mut bytes = Vec::new();
+    codec::wrap_envelope(envelope.api_version, envelope.kind, &message, &mut bytes);
+    Ok(bytes)
+}
+
 pub fn set_gvk(kind: &Kind, value: &mut Value) {
     if let Some(o) = value.as_object_mut() {
         o.insert("apiVersion".into(), kind.api_version().into());
         o.insert("kind".into(), kind.kind.clone().into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_copied_spec_gives_the_bytes_of_the_whole_object() {
+        let kind = crate::find("apiextensions.k8s.io", "v1", "customresourcedefinitions").unwrap();
+        let bytes = |name: &str, schema: &Value, stored_version: &str| {
+            let definition = json!({
+                "metadata": {"name": name},
+                "spec": {"versions": [{"name": "v1", "schema": schema}]},
+                "status": {"storedVersions": [stored_version]},
+            });
+            to_bytes(kind, definition).unwrap()
+        };
+        let schema = json!({"openAPIV3Schema": {"type": "object", "description": "long ".repeat(10_000)}});
+        let joined = with_spec_of(&bytes("new", &Value::Null, "v2"), &bytes("old", &schema, "v1"));
+        assert_eq!(joined.unwrap(), bytes("new", &schema, "v2"));
     }
 }
