@@ -15,7 +15,7 @@ use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +34,8 @@ pub(super) struct Own {
     at_start: BTreeSet<String>,
     /// Names that were looked after once.
     synced: BTreeSet<String>,
+    /// The result of [`built_in`], which never changes.
+    built_in: OnceLock<BTreeMap<String, Value>>,
 }
 
 /// What is to be done about one name.
@@ -60,21 +62,28 @@ fn object(group: &str, version: &str, priority: Priority, managed: &str) -> Valu
         "metadata": {"name": format!("{version}.{group}"), "labels": {MANAGED: managed}}, "spec": spec})
 }
 
-/// What there should be, by name.
-fn wanted(registry: &Registry) -> BTreeMap<String, Value> {
+/// Returns the APIServices of the built-in group versions, by name.
+fn built_in(registry: &Registry) -> BTreeMap<String, Value> {
     let mut all = BTreeMap::new();
-    let mut add = |group: &str, version: &str, priority, managed| {
-        all.insert(format!("{version}.{group}"), object(group, version, priority, managed));
-    };
-    for (group, version) in registry.custom_versions() {
-        add(&group, &version, CUSTOM_PRIORITY, ALWAYS);
-    }
     for kind in keelson_kinds::served(&registry.features) {
         // APIServices themselves have none: without them there would be no way back.
         let priority = crate::catalogue::built_in_priority(&kind.group, &kind.version);
         if let Some(priority) = priority.filter(|_| kind.group != "apiregistration.k8s.io") {
-            add(&kind.group, &kind.version, priority, ON_START);
+            all.entry(format!("{}.{}", kind.version, kind.group))
+                .or_insert_with(|| object(&kind.group, &kind.version, priority, ON_START));
         }
+    }
+    all
+}
+
+/// Returns the APIServices that come and go while the server runs, by name.
+fn changing(registry: &Registry) -> BTreeMap<String, Value> {
+    let mut all = BTreeMap::new();
+    for (group, version) in registry.custom_versions() {
+        all.insert(
+            format!("{version}.{group}"),
+            object(&group, &version, CUSTOM_PRIORITY, ALWAYS),
+        );
     }
     let catalogue = registry.catalogue();
     let metrics = catalogue.group(resource_metrics::GROUP);
@@ -107,6 +116,7 @@ impl Own {
         Own {
             at_start: all.entries.lock().keys().cloned().collect(),
             synced: BTreeSet::new(),
+            built_in: OnceLock::new(),
         }
     }
 
@@ -138,8 +148,10 @@ impl Own {
                 .map(|(name, e)| (name.clone(), e.object.clone()))
                 .collect()
         };
-        let mut wanted = wanted(registry);
-        let names: BTreeSet<String> = wanted.keys().chain(current.keys()).cloned().collect();
+        let changing = changing(registry);
+        let built_in = self.built_in.get_or_init(|| built_in(registry));
+        let wanted: BTreeMap<&String, &Value> = changing.iter().chain(built_in).collect();
+        let names: BTreeSet<String> = wanted.keys().copied().chain(current.keys()).cloned().collect();
         let catalogue = registry.catalogue();
         let has_metrics_server = catalogue
             .remotes()
@@ -153,7 +165,7 @@ impl Own {
                     let may_delete = has_metrics_server || !self.synced.contains(&name);
                     placeholder_step(there, may_delete && !wanted.contains_key(&name))
                 }
-                _ => self.step(&name, wanted.remove(&name), there),
+                _ => self.step(&name, wanted.get(&name).copied(), there),
             };
             // Those that are created have their condition already. What else is to be done about one comes first.
             let is_unmarked = |o: &&Value| !o["spec"]["service"].is_object() && !crd::is_true(o, "Available");
@@ -185,16 +197,18 @@ impl Own {
     }
 
     /// Upstream's table (autoregister_controller.go, checkAPIService).
-    fn step(&self, name: &str, wanted: Option<Value>, there: Option<&Value>) -> Step {
-        let managed = |o: &Value| text(&o["metadata"]["labels"][MANAGED]).to_owned();
+    fn step(&self, name: &str, wanted: Option<&Value>, there: Option<&Value>) -> Step {
+        fn managed(object: &Value) -> &str {
+            text(&object["metadata"]["labels"][MANAGED])
+        }
         let is_synced = self.synced.contains(name);
-        if is_synced && wanted.as_ref().is_some_and(|w| managed(w) == ON_START) {
+        if is_synced && wanted.is_some_and(|w| managed(w) == ON_START) {
             return Step::Nothing;
         }
         let Some(there) = there else {
-            return wanted.map_or(Step::Nothing, Step::Create);
+            return wanted.cloned().map_or(Step::Nothing, Step::Create);
         };
-        match managed(there).as_str() {
+        match managed(there) {
             ON_START if is_synced || !self.at_start.contains(name) => return Step::Nothing,
             ON_START | ALWAYS => {}
             _ => return Step::Nothing,
@@ -202,9 +216,9 @@ impl Own {
         match wanted {
             None => Step::Delete(text(&there["metadata"]["uid"]).to_owned()),
             Some(wanted) if keelson_machinery::tree::same(&wanted["spec"], &there["spec"]) => Step::Nothing,
-            Some(mut wanted) => {
+            Some(wanted) => {
                 let mut object = there.clone();
-                object["spec"] = wanted["spec"].take();
+                object["spec"] = wanted["spec"].clone();
                 Step::Update(object)
             }
         }
@@ -259,6 +273,7 @@ mod tests {
         let fresh = || Own {
             at_start: BTreeSet::from(["v1.example.com".to_owned()]),
             synced: BTreeSet::new(),
+            built_in: OnceLock::new(),
         };
         let synced = || Own {
             synced: fresh().at_start,
@@ -288,7 +303,7 @@ mod tests {
         ];
         for (i, (own, wanted, there, expected)) in cases.into_iter().enumerate() {
             let there = there.map(changed);
-            let step = own.step("v1.example.com", wanted.map(custom), there.as_ref());
+            let step = own.step("v1.example.com", wanted.map(custom).as_ref(), there.as_ref());
             assert_eq!(step, expected, "{i}");
         }
     }
