@@ -28,6 +28,9 @@ const SMALL_HEAP_BYTES: usize = 32 << 20;
 ///
 /// What grows beyond still gets them. mimalloc's own switch would also take them from the process's containers.
 pub fn begin_with_small_pages() {
+    // The first block comes before the advice. With huge pages, it would make the kernel clear 4 MiB.
+    let has_paused = rustix::thread::transparent_huge_pages_are_disabled() == Ok(false)
+        && rustix::thread::disable_transparent_huge_pages(true).is_ok();
     // SAFETY: the block goes back with its layout, and this advice changes no content, wherever it points.
     unsafe {
         let block = MiMalloc.alloc(layout_of(0));
@@ -35,6 +38,10 @@ pub fn begin_with_small_pages() {
         // A kernel without huge pages refuses it.
         let _ = rustix::mm::madvise(start.cast(), SMALL_HEAP_BYTES, rustix::mm::Advice::LinuxNoHugepage);
         MiMalloc.dealloc(block, layout_of(0));
+    }
+    if has_paused {
+        // The same call has just succeeded.
+        let _ = rustix::thread::disable_transparent_huge_pages(false);
     }
 }
 
@@ -216,6 +223,13 @@ mod tests {
         })
         .join()
         .unwrap();
+    }
+
+    #[test]
+    fn child_processes_keep_their_huge_pages() {
+        let before = rustix::thread::transparent_huge_pages_are_disabled();
+        begin_with_small_pages();
+        assert_eq!(rustix::thread::transparent_huge_pages_are_disabled(), before);
     }
 
     #[test]

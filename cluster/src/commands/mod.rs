@@ -212,8 +212,11 @@ enum ImagesCommand {
 
 /// Parses the arguments and runs what they ask for.
 pub fn run() -> Result<()> {
-    let mut command = help::grouped(Cli::command());
     let arguments = keelson_standalone::command_line(std::env::args_os().collect());
+    if let Some(command) = test_cluster::parse(&arguments) {
+        return test_cluster::run(command);
+    }
+    let mut command = help::grouped(Cli::command());
     if let Some(version) = keelson_standalone::requested_version(&arguments) {
         println!("{version}");
         return Ok(());

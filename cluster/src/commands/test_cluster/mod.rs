@@ -4,9 +4,11 @@ mod control;
 mod lifecycle;
 
 use crate::host::api::block_on;
+use clap::{FromArgMatches, Subcommand};
 use keelson_stdx::failure::Result;
+use std::ffi::OsString;
 
-#[derive(clap::Subcommand)]
+#[derive(Subcommand)]
 pub enum Command {
     /// Run a command against a new cluster with simulated nodes, and return its exit code
     Run(lifecycle::RunArgs),
@@ -28,6 +30,18 @@ pub enum Command {
     Envtest(lifecycle::EnvtestArgs),
 }
 
+/// Returns the command of a valid `keelson test` line. Help and errors are left to the parser of all commands.
+///
+/// Building that parser takes a tenth of the time of a reset.
+pub fn parse(arguments: &[OsString]) -> Option<Command> {
+    let line = arguments.get(1..)?;
+    if line.first()? != "test" {
+        return None;
+    }
+    let parser = Command::augment_subcommands(clap::Command::new("test"));
+    Command::from_arg_matches(&parser.try_get_matches_from(line).ok()?).ok()
+}
+
 pub fn run(command: Command) -> Result<()> {
     let exit_code = match command {
         Command::Run(args) => lifecycle::run(&args)?,
@@ -44,4 +58,24 @@ pub fn run(command: Command) -> Result<()> {
         std::process::exit(exit_code);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_valid_lines_bypass_the_parser_of_all_commands() {
+        let parse = |line: &str| parse(&Vec::from_iter(line.split(' ').map(OsString::from)));
+        assert!(matches!(parse("keelson test up --nodes=3"), Some(Command::Up(_))));
+        for line in [
+            "keelson",
+            "keelson up",
+            "keelson test",
+            "keelson test up --help",
+            "keelson test up --unknown",
+        ] {
+            assert!(parse(line).is_none(), "{line}");
+        }
+    }
 }
