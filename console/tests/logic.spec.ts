@@ -58,6 +58,39 @@ test("cells sort by what they mean", () => {
   }
 });
 
+test("a filter finds what the cells show, and namespaces sort by their names alone", () => {
+  const rows = new Rows(true);
+  const all = [
+    ["team", "web", "CrashLoopBackOff"],
+    ["team-b", "db", "Ärger"],
+    ["zoo", "aaab", "aaab"],
+  ];
+  const toRow = ([namespace, name, value]: string[]) => ({
+    cells: [name, value],
+    object: { metadata: { namespace, name } },
+  });
+  rows.put({ columnDefinitions, rows: all.map(toRow) }, 1);
+  const names = (filter: string, sort = "Namespace") =>
+    rows
+      .select(filter, sort)
+      .map((id) => rows.text(rows.row(id), 0, 0))
+      .join();
+  for (const [filter, expected] of Object.entries({
+    "": "web,db,aaab",
+    LOOPback: "web",
+    ärger: "db",
+    "team !-b": "web",
+    "value:aab": "aaab",
+    "namespace:web": "",
+    "team/web": "",
+    "name:": "web,db,aaab",
+  }))
+    expect(names(filter), filter).toBe(expected);
+  expect(names("", "")).toBe("db,web,aaab");
+  expect(names("", "-Name")).toBe("web,db,aaab");
+  expect(names("", "")).toBe("db,web,aaab");
+});
+
 test("a merge keeps both sides' changes, and names the fields where it cannot", () => {
   for (const row of [
     "{a: 1, b: 1}, {b: 1}, {a: 1, b: 2, c: 3}, {b: 2, c: 3}",

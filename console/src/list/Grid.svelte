@@ -176,7 +176,8 @@
       style:height="{view.shown.length * ROW}px"
       style:padding-top="{Math.min(viewport.first, view.shown.length) * ROW}px"
     >
-      {#each visible as row, offset (viewport.first + offset)}
+      <!-- A row that scrolls in takes the elements of one that scrolls out. -->
+      {#each visible as row, offset ((viewport.first + offset) % visible.length)}
         {const index = $derived(viewport.first + offset)}
         <div id="row-{index}" role="row" aria-rowindex={index + 2} aria-selected={index === cursor}>
           {#if canMark}
@@ -186,7 +187,10 @@
                 tabindex="-1"
                 aria-label="Mark"
                 checked={marked.has(rowKey(row))}
-                onchange={() => toggle(row)}
+                onchange={({ currentTarget }) => {
+                  toggle(row);
+                  currentTarget.checked = marked.has(rowKey(row));
+                }}
               />
             </div>
           {/if}
@@ -217,6 +221,8 @@
 
 <style>
   [role="grid"] {
+    /* The elements of a row are reused, so the browser must not scroll after them. */
+    overflow-anchor: none;
     contain: strict;
     outline: none;
     overflow-anchor: none;

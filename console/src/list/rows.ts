@@ -29,6 +29,13 @@ const CELL_MAX = 500;
 const COLUMNS_MAX = 40;
 /** A cell that repeats the row's name. */
 const SAME = "\x01";
+const NUL = 0;
+const SLASH = "/".charCodeAt(0);
+
+/** Returns the byte that follows each cell of a column. */
+const separatorOf = (column: Column) => (column.source < 0 ? SLASH : NUL);
+const holdsOnlyText = (column: Column) => column.name === "Name" || column.source < 0;
+const mayBeginNumber = (byte: number) => byte === 0x2d || (byte >= 0x30 && byte <= 0x39);
 
 function field(row: Row, at: number): string {
   let start = 0;
@@ -41,7 +48,7 @@ export const rowName = (row: Row) => row.slice(row.indexOf("/") + 1, row.indexOf
 
 function sortKey(cell: string, column: Column): Key {
   if (column.usage !== undefined) return cell ? quantity(cell) : -1;
-  if (!/^-?\d/.test(cell) || column.name === "Name" || column.source < 0) return cell;
+  if (!/^-?\d/.test(cell) || holdsOnlyText(column)) return cell;
   if (Number.isFinite(+cell)) return column.isTime ? -cell : +cell;
   if (/^\d+(\.\d+){3}$/.test(cell)) return cell.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
   const [, part, whole] = /^(\d+)\/(\d+)$/.exec(cell) ?? [];
@@ -86,7 +93,6 @@ export class Rows {
   columns: Column[] = [];
   private readonly texts = new Texts();
 
-  private readonly keys = new Texts();
   private all: number[] = [];
   private shown: number[] = [];
   private added = new Set<number>();
@@ -127,6 +133,14 @@ export class Rows {
     if (usage !== undefined) return this.usage?.get(rowKey(row))?.[usage] ?? "";
     const cell = this.columns[at]?.source === -1 ? rowNamespace(row) : field(row, at + 2);
     return cell === SAME ? rowName(row) : cell;
+  }
+
+  /** Returns where a stored cell begins in `texts`. Those of usage are not stored. */
+  private positionOf(id: number, at: number): number {
+    if (this.columns[at]?.source === -1) return id;
+    const position = this.texts.after(id, NUL, at + 2);
+    const isName = this.texts.byteAt(position) === SAME.charCodeAt(0) && this.texts.byteAt(position + 1) === NUL;
+    return isName ? this.texts.after(id, SLASH, 1) : position;
   }
 
   text(row: Row, at: number, now: number): string {
@@ -189,7 +203,13 @@ export class Rows {
   /** Removes what a whole listing of a namespace, or of all, has not had. */
   prune(namespace: string, listing: number) {
     const isGone = (row: Row) => +field(row, 1) !== listing && (!namespace || rowNamespace(row) === namespace);
-    if (listing > 1) this.all = this.all.filter((id) => !isGone(this.row(id)) || this.remove(id));
+    if (listing <= 1) return;
+    // In place, because `shown` may be the same array.
+    let kept = 0;
+    for (const id of this.all)
+      if (isGone(this.row(id))) this.remove(id);
+      else this.all[kept++] = id;
+    this.all.length = kept;
   }
 
   private key = (row: Row): Key => {
@@ -215,14 +235,29 @@ export class Rows {
       .map((term) => {
         const [word, now] = [term.replace(/^!/, ""), Date.now() / 1000];
         const at = this.columns.findIndex(({ name }) => word.startsWith(`${name.toLowerCase().replaceAll(" ", "")}:`));
-        const pattern = new RegExp((at < 0 ? word : word.slice(word.indexOf(":") + 1)).replace(/\W/g, "\\$&"), "i");
-        const isIn = (row: Row) =>
-          at >= 0
-            ? pattern.test(this.text(row, at, now))
-            : pattern.test(row) && this.columns.some(({ isTime }, at) => !isTime && pattern.test(this.cell(row, at)));
-        return (row: Row) => !word || isIn(row) === (word === term);
+        const wanted = at < 0 ? word : word.slice(word.indexOf(":") + 1);
+        const searched = this.columns.flatMap((column, index) =>
+          (at < 0 ? !column.isTime && column.usage === undefined : index === at) ? [{ column, index }] : [],
+        );
+        const pattern = new RegExp(wanted.replace(/\W/g, "\\$&"), "i");
+        const isAscii = /^[ -~]*$/.test(wanted);
+        // These loops run for every row, where a callback would be garbage.
+        const isIn = (id: number) => {
+          for (const { column, index } of searched) {
+            const isFound =
+              isAscii && !column.isTime && column.usage === undefined
+                ? this.texts.includes(this.positionOf(id, index), separatorOf(column), wanted)
+                : pattern.test(this.text(this.row(id), index, now));
+            if (isFound) return true;
+          }
+          return false;
+        };
+        return (id: number) => !word || isIn(id) === (word === term);
       });
-    return (id) => tests.every((test) => test(this.row(id)));
+    return (id) => {
+      for (const test of tests) if (!test(id)) return false;
+      return true;
+    };
   }
 
   /** The ids of the rows to show, valid until the next call. `sort` names a column, after a minus for descending. */
@@ -233,13 +268,12 @@ export class Rows {
       this.sortBy = this.columns.findIndex(({ name }) => name === sort.replace(/^-/, ""));
     }
     if (!filter && this.sortBy < 0) {
-      // In place: a new array for each change would pile up as garbage.
-      this.all.forEach((id, at) => (this.shown[at] = id));
-      this.shown.length = this.size;
+      this.shown = this.all;
     } else {
+      if (isAnew) this.shown = [];
       const fresh = isAnew ? this.all : this.all.filter((id) => this.added.has(id));
       let kept = 0;
-      for (const id of this.shown) if (!isAnew && !this.removed.has(id)) this.shown[kept++] = id;
+      for (const id of this.shown) if (!this.removed.has(id)) this.shown[kept++] = id;
       this.merge(kept, this.sorted(filter ? fresh.filter(this.matcher(filter)) : fresh));
     }
     for (const id of this.removed) this.texts.free(id);
@@ -249,23 +283,35 @@ export class Rows {
 
   /** Rows with equal keys keep their order. */
   private sorted(ids: number[]): Int32Array {
-    // A key is a number, or the id of a text.
-    const [keys, isText, places] = [
-      new Float64Array(ids.length),
-      new Uint8Array(ids.length),
-      new Int32Array(ids.length),
-    ];
-    this.keys.clear();
+    const column = this.columns[this.sortBy];
+    if (!column) return new Int32Array(ids);
+    const separator = separatorOf(column);
+    // A key is a number, or the position of a text.
+    const keys = new Float64Array(ids.length);
+    const isText = new Uint8Array(ids.length);
+    const places = new Int32Array(ids.length);
     ids.forEach((id, at) => {
-      const key = this.key(this.row(id));
-      keys[at] = typeof key === "number" ? key : this.keys.add(key);
-      isText[at] = Number(typeof key === "string");
       places[at] = at;
+      if (column.usage !== undefined) {
+        keys[at] = Number(this.key(this.row(id)));
+        return;
+      }
+      const position = this.positionOf(id, this.sortBy);
+      const mayBeNumber = !holdsOnlyText(column) && mayBeginNumber(this.texts.byteAt(position));
+      const key = mayBeNumber ? sortKey(this.texts.get(position, separator), column) : "";
+      keys[at] = typeof key === "number" ? key : position;
+      isText[at] = Number(typeof key === "string");
     });
-    const compare = (a: number, b: number) =>
-      order(isText[a], isText[b]) ||
-      (isText[a] ? this.keys.compare(keys[a] ?? 0, keys[b] ?? 0) : order(keys[a], keys[b]));
-    return places.sort((a, b) => this.direction * compare(a, b)).map((at) => ids[at] ?? 0);
+    function compare(texts: Texts, a: number, b: number): number {
+      if (isText[a] !== isText[b]) return isText[a] ? 1 : -1;
+      const left = keys[a] ?? 0;
+      const right = keys[b] ?? 0;
+      // Integers are passed without a box on the heap.
+      return isText[a] ? texts.compare(left | 0, right | 0, separator) : Number(left > right) - Number(left < right);
+    }
+    return places
+      .sort((a, b) => (this.direction > 0 ? compare(this.texts, a, b) : compare(this.texts, b, a)))
+      .map((at) => ids[at] ?? 0);
   }
 
   /** Adds to the first `from` rows that are shown: from the end and in place, so that each old row moves once. */

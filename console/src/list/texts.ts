@@ -4,9 +4,15 @@ const GRAIN = 16;
 /** No UTF-8 has this byte. */
 const END = 0xff;
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
+const toLowerCase = (byte: number) => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte);
 const room = (length: number) => Math.ceil((length + 1) / GRAIN) * GRAIN;
 
-/** Many short texts, outside the JavaScript heap: the garbage collector would reserve three times their size. */
+/**
+ * Many short texts, outside the JavaScript heap: the garbage collector would reserve three times their size.
+ *
+ * The id of a text is the position of its first byte. The methods that take positions create no strings, because the
+ * garbage of one pass over all texts makes the browser enlarge its heap.
+ */
 export class Texts {
   private readonly chunks: Uint8Array[] = [];
   private readonly freed = new Map<number, number[]>();
@@ -17,9 +23,10 @@ export class Texts {
     return (this.chunks[Math.floor(id / CHUNK_BYTES)] ??= new Uint8Array(CHUNK_BYTES));
   }
 
-  private bytes(id: number): Uint8Array {
-    const [chunk, at] = [this.chunk(id), id % CHUNK_BYTES];
-    return chunk.subarray(at, chunk.indexOf(END, at));
+  private bytes(position: number, separator = END): Uint8Array {
+    const chunk = this.chunk(position);
+    const at = position % CHUNK_BYTES;
+    return chunk.subarray(at, chunk.indexOf(separator, at));
   }
 
   add(text: string): number {
@@ -37,23 +44,49 @@ export class Texts {
     return id;
   }
 
-  get(id: number): string {
-    const bytes = this.bytes(id);
+  /** Returns a whole text by its id, or the part of one between a position and `separator`. */
+  get(position: number, separator = END): string {
+    const bytes = this.bytes(position, separator);
     // The decoder's strings are slow to make, and are freed late.
     const ascii = bytes.length < 4096 && (Reflect.apply(String.fromCharCode, null, bytes) as string);
     return ascii && !/[\x80-\xff]/.test(ascii) ? ascii : decoder.decode(bytes);
   }
 
-  compare(a: number, b: number): number {
-    const left = this.chunk(a);
-    const right = this.chunk(b);
-    for (a %= CHUNK_BYTES, b %= CHUNK_BYTES; left[a] === right[b]; a++, b++) if (left[a] === END) return 0;
-    return left[a] === END ? -1 : right[b] === END ? 1 : (left[a] ?? 0) - (right[b] ?? 0);
+  byteAt(position: number): number {
+    return this.chunk(position)[position % CHUNK_BYTES] ?? END;
   }
 
-  clear() {
-    this.end = 0;
-    this.freed.clear();
+  /** Returns the position after the next `count` separators, which the text must have. */
+  after(position: number, separator: number, count: number): number {
+    const chunk = this.chunk(position);
+    const start = position % CHUNK_BYTES;
+    let at = start;
+    while (count > 0 && at < CHUNK_BYTES) if (chunk[at++] === separator) count--;
+    return position + at - start;
+  }
+
+  /** Compares the parts of texts that begin at two positions and end before `separator`. */
+  compare(leftPosition: number, rightPosition: number, separator: number): number {
+    const left = this.chunk(leftPosition);
+    const right = this.chunk(rightPosition);
+    let leftAt = leftPosition % CHUNK_BYTES;
+    let rightAt = rightPosition % CHUNK_BYTES;
+    for (; left[leftAt] === right[rightAt]; leftAt++, rightAt++) if (left[leftAt] === separator) return 0;
+    if (left[leftAt] === separator) return -1;
+    return right[rightAt] === separator ? 1 : (left[leftAt] ?? 0) - (right[rightAt] ?? 0);
+  }
+
+  /** Returns whether the part before `separator` has a word in any case. The word must be ASCII in lower case. */
+  includes(position: number, separator: number, word: string): boolean {
+    const chunk = this.chunk(position);
+    for (let start = position % CHUNK_BYTES; ; start++) {
+      for (let matched = 0; ; matched++) {
+        if (matched === word.length) return true;
+        const byte = chunk[start + matched] ?? separator;
+        if (byte === separator) return false;
+        if (toLowerCase(byte) !== word.charCodeAt(matched)) break;
+      }
+    }
   }
 
   free(id: number) {
