@@ -7,10 +7,13 @@ use keelson_client::Body;
 use keelson_metrics::{CONTENT_TYPE, HealthChecks};
 use keelson_upstream::KubernetesVersion;
 use serde_json::json;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A store without a quorum does not answer, and balancers need to know soon (upstream: etcd-readycheck-timeout).
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// If no probe has come for this long, a request for `/metrics/slis` runs the checks itself.
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 pub const PLATFORM: &str = if cfg!(target_arch = "aarch64") {
     "linux/arm64"
@@ -47,13 +50,16 @@ pub struct Results {
     /// The size of the datastore and its quota.
     pub store_bytes: parking_lot::Mutex<Option<(u64, u64)>>,
     checks: HealthChecks,
+    last_readiness_probe: parking_lot::Mutex<Option<Instant>>,
 }
 
-impl Results {
-    /// `/metrics/slis`.
-    pub fn page(&self) -> Response<Body> {
-        respond::bytes(200, CONTENT_TYPE, self.checks.render())
+/// Returns `/metrics/slis`. Under `keelson up` nothing probes the server, and the page would be empty or outdated.
+pub async fn metrics_page(api: &Api) -> Response<Body> {
+    let last_probe = *api.health.last_readiness_probe.lock();
+    if last_probe.is_none_or(|time| time.elapsed() > PROBE_INTERVAL_MAX) {
+        run_checks(api, "readyz", None, &[]).await;
     }
+    respond::bytes(200, CONTENT_TYPE, api.health.checks.render())
 }
 
 /// Whether the datastore is whole and answers a linearizable read.
@@ -67,13 +73,14 @@ pub async fn check_store(api: &Api) -> Result<(), String> {
     }
 }
 
-/// Answers the health paths; `None` when the path is none of them.
-pub async fn respond(api: &Api, info: &RequestInfo) -> Option<Response<Body>> {
-    let mut parts = info.path.trim_matches('/').splitn(2, '/');
-    let kind = parts.next().filter(|k| matches!(*k, "healthz" | "livez" | "readyz"))?;
-    let only = parts.next();
+/// Runs and records the checks of `healthz`, `livez` or `readyz`. Returns `None` if `only` names none of them.
+async fn run_checks(
+    api: &Api,
+    kind: &str,
+    only: Option<&str>,
+    excluded: &[&str],
+) -> Option<Vec<(&'static str, Result<(), String>)>> {
     let mut checks = vec![("ping", Ok(()))];
-    let excluded: Vec<&str> = info.query.all("exclude").collect();
     if only.is_none_or(|o| o == "etcd") && !excluded.contains(&"etcd") {
         checks.push(("etcd", check_store(api).await));
     }
@@ -96,12 +103,27 @@ pub async fn respond(api: &Api, info: &RequestInfo) -> Option<Response<Body>> {
     if let Some(name) = only {
         checks.retain(|(n, _)| *n == name);
         if checks.is_empty() {
-            return Some(respond::bytes(404, "text/plain; charset=utf-8", "404 page not found\n"));
+            return None;
         }
     }
     checks.retain(|(n, _)| !excluded.contains(n));
     for (name, result) in &checks {
         api.health.checks.record(kind, name, result.is_ok());
+    }
+    Some(checks)
+}
+
+/// Answers the health paths; `None` when the path is none of them.
+pub async fn respond(api: &Api, info: &RequestInfo) -> Option<Response<Body>> {
+    let mut parts = info.path.trim_matches('/').splitn(2, '/');
+    let kind = parts.next().filter(|k| matches!(*k, "healthz" | "livez" | "readyz"))?;
+    let only = parts.next();
+    let excluded: Vec<&str> = info.query.all("exclude").collect();
+    let Some(checks) = run_checks(api, kind, only, &excluded).await else {
+        return Some(respond::bytes(404, "text/plain; charset=utf-8", "404 page not found\n"));
+    };
+    if kind == "readyz" && only.is_none() {
+        *api.health.last_readiness_probe.lock() = Some(Instant::now());
     }
     let failed = checks.iter().any(|(_, r)| r.is_err());
     let verbose = info.query.get("verbose").is_some();

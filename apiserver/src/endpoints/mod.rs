@@ -243,7 +243,7 @@ impl Api {
         match info.path.trim_end_matches('/') {
             "/version" => return Ok(health::version(self.registry.features.version())),
             "/metrics" => return metrics::respond(self, info, accept_header(request.headers())),
-            "/metrics/slis" => return Ok(self.health.page()),
+            "/metrics/slis" => return Ok(health::metrics_page(self).await),
             "/.well-known/openid-configuration" => {
                 return Ok(respond::json_value(200, &self.access.tokens.openid_configuration()));
             }

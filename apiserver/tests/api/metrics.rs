@@ -63,6 +63,17 @@ async fn other_components_of_the_process_have_pages_of_their_own() {
 }
 
 #[tokio::test]
+async fn health_checks_show_as_metrics_without_a_probe() {
+    let cluster = Cluster::start().await;
+    let page = String::from_utf8(cluster.admin().get("/metrics/slis").await.body.to_vec()).unwrap();
+    assert!(
+        page.contains(r#"kubernetes_healthcheck{name="etcd",type="readyz"} 1"#),
+        "{page}"
+    );
+    cluster.stop().await;
+}
+
+#[tokio::test]
 async fn health_checks_show_as_metrics_and_as_a_component_status() {
     let cluster = Cluster::start().await;
     let admin = cluster.admin();
