@@ -28,6 +28,8 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 const ASK_FOR_STREAM_EVERY: Duration = Duration::from_secs(60);
 /// Between the exit that an event told and the runtime's own status saying so.
 const SETTLE_PAUSES_MS: &[u64] = &[2, 5, 10, 20, 40, 80, 160, 320, 640, 1280];
+/// How many more times the status is read after an exit, a second apart. A busy containerd needs many seconds to clean up.
+const SLOW_EXIT_READS: usize = 60;
 
 /// Keeps the states of sandboxes apart from those of containers.
 const SANDBOX_OFFSET: i32 = 16;
@@ -53,6 +55,8 @@ pub struct Watch {
 enum Word {
     /// The container or sandbox of that id changed.
     Changed(String),
+    /// Its main process has ended, which the runtime's status may not show yet.
+    Exited(String),
     /// The runtime has no stream.
     Silent,
     /// The runtime cannot be reached, or has ended the stream.
@@ -91,7 +95,8 @@ impl Watch {
         loop {
             tokio::select! {
                 word = words.next() => match word {
-                    Some(Word::Changed(id)) => changed(&self.cri, known, &self.wake, id).await,
+                    Some(Word::Changed(id)) => changed(&self.cri, known, &self.wake, id, 0).await,
+                    Some(Word::Exited(id)) => changed(&self.cri, known, &self.wake, id, SLOW_EXIT_READS).await,
                     Some(Word::Silent) => {
                         every = RELIST_WITHOUT_STREAM;
                         due = due.min(Instant::now() + every);
@@ -137,7 +142,7 @@ async fn subscribe(cri: Cri) -> BoxStream<'static, Word> {
         Ok(mut stream) => match stream.message().await {
             Ok(Some(first)) => only(Word::Changed(first.container_id))
                 .chain(told(stream, |event: pb::ContainerEventResponse| {
-                    Some(event.container_id)
+                    Some(Word::Changed(event.container_id))
                 }))
                 .boxed(),
             // CRI-O ends the stream at once and without an error, unless `enable_pod_events` is set.
@@ -165,28 +170,30 @@ fn lost(why: &dyn std::fmt::Display) -> BoxStream<'static, Word> {
 
 fn told<T: Send + 'static>(
     stream: tonic::Streaming<T>,
-    id: impl Fn(T) -> Option<String> + Send + 'static,
+    word: impl Fn(T) -> Option<Word> + Send + 'static,
 ) -> BoxStream<'static, Word> {
-    let ids = stream
+    let words = stream
         .take_while(|r| std::future::ready(r.is_ok()))
-        .filter_map(move |r| std::future::ready(r.ok().and_then(&id).map(Word::Changed)));
-    ids.chain(futures::stream::iter([Word::Lost])).boxed()
+        .filter_map(move |r| std::future::ready(r.ok().and_then(&word)));
+    words.chain(futures::stream::iter([Word::Lost])).boxed()
 }
 
 /// The container whose main process ended; execs (probes, mostly) are no news.
-fn task_of(envelope: cd::Envelope) -> Option<String> {
+fn task_of(envelope: cd::Envelope) -> Option<Word> {
     let any = envelope.event?;
     match envelope.topic.as_str() {
         "/tasks/exit" => {
             let e = cd::TaskExit::decode(any.value.as_slice()).ok()?;
-            (e.id == e.container_id).then_some(e.container_id)
+            (e.id == e.container_id).then_some(Word::Exited(e.container_id))
         }
-        _ => cd::TaskOom::decode(any.value.as_slice()).ok().map(|e| e.container_id),
+        _ => cd::TaskOom::decode(any.value.as_slice())
+            .ok()
+            .map(|e| Word::Changed(e.container_id)),
     }
 }
 
 /// containerd's CRI plugin learns of an exit from the same event: its answer may still say Running for a moment.
-async fn changed(cri: &Cri, known: &Known, wake: &Wake, id: String) {
+async fn changed(cri: &Cri, known: &Known, wake: &Wake, id: String, further_reads: usize) {
     let seen = known.lock().get(&id).cloned();
     if seen.is_none() {
         // A container or sandbox that the last relist did not see.
@@ -197,7 +204,7 @@ async fn changed(cri: &Cri, known: &Known, wake: &Wake, id: String) {
     };
     let (cri, known, wake) = (cri.clone(), known.clone(), wake.clone());
     tokio::spawn(async move {
-        if let Some(state) = settled(&cri, &id).await
+        if let Some(state) = settled(&cri, &id, further_reads).await
             && let Some(entry) = known.lock().get_mut(&id)
         {
             entry.1 = state;
@@ -207,8 +214,8 @@ async fn changed(cri: &Cri, known: &Known, wake: &Wake, id: String) {
 }
 
 /// The state after an exit, as a relist would see it; `None` when the thing is gone or does not settle.
-async fn settled(cri: &Cri, id: &str) -> Option<i32> {
-    for pause in SETTLE_PAUSES_MS {
+async fn settled(cri: &Cri, id: &str, further_reads: usize) -> Option<i32> {
+    for pause in SETTLE_PAUSES_MS.iter().chain(std::iter::repeat_n(&1000, further_reads)) {
         match cri.container_status(id).await {
             Ok(s) if s.state != pb::ContainerState::ContainerRunning as i32 => return Some(s.state),
             Ok(_) => {}

@@ -35,6 +35,20 @@ async fn a_death_that_nobody_told() {
 }
 
 #[tokio::test]
+async fn an_exit_is_noticed_although_a_busy_runtime_shows_it_late() {
+    let node = Node::start().await;
+    node.run("p", json!({}));
+    let first = node.runtime.running("c").await;
+    let runs = |pod: &Value| when(container(pod, "c")["state"]["running"].is_object());
+    node.api.until(&path("p"), runs).await;
+    node.runtime.shared.tell_exit(&first);
+    // This is the delay under test. It outlasts the quick reads of the status, and the agent's first two relists.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    node.runtime.exit_unseen("c", 1);
+    assert_ne!(node.runtime.running("c").await, first);
+}
+
+#[tokio::test]
 async fn a_runtime_that_ends_its_event_stream_at_once_is_asked_for_lists_instead() {
     let mut node = Node::start().await;
     node.state().name = "cri-o";
