@@ -219,6 +219,23 @@ impl NextStep {
         self
     }
 
+    /// Puts `action` in the place of those of its type, and keeps their descriptions.
+    pub fn replace(&mut self, action: Action) {
+        for old in self
+            .actions
+            .iter_mut()
+            .filter(|old| old.action_type == action.action_type)
+        {
+            self.text = self
+                .text
+                .replace(&format!("`{}`", old.command), &format!("`{}`", action.command));
+            *old = Action {
+                description: std::mem::take(&mut old.description),
+                ..action.clone()
+            };
+        }
+    }
+
     /// Says in the text that the reader may not run the command of `action`.
     pub fn mark_forbidden(&mut self, action: &Action) {
         let quoted = format!("`{}`", action.command);

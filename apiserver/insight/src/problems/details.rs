@@ -1,6 +1,6 @@
 //! Adds what is costly to the problems of a response: log lines, recent changes, and the reader's rights to the actions.
 
-use super::action::{Action, ActionType};
+use super::action::{Action, ActionType, NextStep};
 use super::evidence::{Evidence, LogSource};
 use super::problem::{Problem, Subject};
 use crate::history::{self, Journal, Suspect};
@@ -113,7 +113,20 @@ async fn add_changes(insight: &Insight, view: &View, problems: &mut [Problem]) -
         lists.push(suspects(problem, pod_revision));
     }
     let changes = history::recent_edits(journal, view, &lists, CHANGES_MAX).await?;
-    for (problem, changes) in problems.iter_mut().zip(changes) {
+    let followers: Vec<Vec<Suspect>> = problems.iter().zip(&changes).map(later_configuration).collect();
+    let newest_edits = history::recent_edits(journal, view, &followers, 1).await?;
+    for ((problem, changes), newest) in problems.iter_mut().zip(changes).zip(newest_edits) {
+        let revision = |edits: &[Value]| edits.first().and_then(|edit| edit["revision"].as_u64());
+        if let Some(cause) = changes.first().filter(|cause| is_configuration(cause)) {
+            let configuration = subject_of(cause);
+            problem.next_step.replace(configuration.history());
+            if revision(&newest) > revision(&changes) {
+                let advice = await_next_start(problem, &configuration);
+                problem.next_step.append(advice);
+                problem.changes = changes;
+                continue;
+            }
+        }
         // Nothing of an object can be undone while it is being deleted.
         let is_held = ["DeletionStuck", "NamespaceStuck", "ClaimInUse"].contains(&problem.reason);
         let is_possible = |change: &&Value| {
@@ -125,6 +138,47 @@ async fn add_changes(insight: &Insight, view: &View, problems: &mut [Problem]) -
         problem.changes = changes;
     }
     Ok(())
+}
+
+fn is_configuration(change: &Value) -> bool {
+    matches!(text(&change["object"]["kind"]), "ConfigMap" | "Secret")
+}
+
+/// Returns the ConfigMap or Secret that is blamed for the trouble of a container, to find its later edits.
+fn later_configuration((problem, changes): (&Problem, &Vec<Value>)) -> Vec<Suspect> {
+    let cause = changes
+        .first()
+        .filter(|cause| problem.is_of_container && is_configuration(cause));
+    let suspect = |cause: &Value| {
+        let subject = subject_of(cause);
+        Some(Suspect {
+            kind: subject.kind,
+            namespace: subject.namespace,
+            name: subject.name,
+            from: text(&cause["time"]).parse().ok()?,
+            until: Timestamp::now(),
+            is_template_only: false,
+            pod_revision: Revision::MAX,
+        })
+    };
+    cause.and_then(suspect).into_iter().collect()
+}
+
+/// Returns the advice for a container whose configuration may be repaired already. Its back-off can last five minutes.
+fn await_next_start(problem: &Problem, configuration: &Subject) -> NextStep {
+    let news = format!(
+        "{} {} has been changed again, which the container gets at its next start",
+        configuration.kind, configuration.name
+    );
+    // Nothing replaces a bare pod, and a Job counts a deleted one as failed.
+    let is_replaced = !matches!(problem.subject.kind.as_str(), "Pod" | "Job" | "CronJob");
+    match problem.pod.as_ref().filter(|_| is_replaced) {
+        Some(pod) => NextStep::new(format!("{news}. To start it now"), pod.delete()),
+        None => NextStep {
+            text: format!("{news}."),
+            actions: Vec::new(),
+        },
+    }
 }
 
 /// Returns the objects whose changes may have caused a problem, beginning with its subject.
@@ -160,14 +214,20 @@ fn suspects(problem: &Problem, pod_revision: Revision) -> Vec<Suspect> {
     std::iter::once(own).chain(others).collect()
 }
 
+/// Returns the object that a change was made to.
+fn subject_of(change: &Value) -> Subject {
+    let object = &change["object"];
+    let subject = Subject::new(text(&object["kind"]), text(&object["namespace"]), text(&object["name"]));
+    match text(&object["group"]) {
+        group if group.contains('.') => subject.in_group(group),
+        _ => subject,
+    }
+}
+
 /// Returns the action that undoes a change, if the history has the version before it.
 fn undo(change: &Value) -> Option<Action> {
-    let object = &change["object"];
-    let has_earlier_version = change["action"] != "create" && change["diff"] != "" && object["kind"] != "Secret";
-    let mut subject = Subject::new(text(&object["kind"]), text(&object["namespace"]), text(&object["name"]));
-    if text(&object["group"]).contains('.') {
-        subject = subject.in_group(text(&object["group"]));
-    }
+    let subject = subject_of(change);
+    let has_earlier_version = change["action"] != "create" && change["diff"] != "" && subject.kind != "Secret";
     let action = Action {
         description: "Undo the likely cause".into(),
         ..subject.undo(change["revision"].as_u64()?, change["previousRevision"].as_u64()?)

@@ -92,6 +92,35 @@ async fn an_edit_after_the_start_of_a_repeated_crash_is_not_blamed() {
 }
 
 #[tokio::test]
+async fn a_repaired_config_map_is_not_undone_again_but_waits_for_the_next_start() {
+    let cluster = start().await;
+    let admin = cluster.admin();
+    let mut user_of_map = pod("web-0", json!({}));
+    user_of_map["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "uid": "u", "controller": true}]);
+    user_of_map["spec"]["nodeName"] = "a".into();
+    user_of_map["spec"]["volumes"] = json!([{"name": "v", "configMap": {"name": "m"}}]);
+    admin.create(CONFIG_MAPS, config_map("m", json!({"a": "good"}))).await;
+    admin.create(PODS, user_of_map).await;
+    let map = format!("{CONFIG_MAPS}/m");
+    admin.merge(&map, json!({"data": {"a": "bad"}})).await;
+    let status = json!({"status": waiting("CrashLoopBackOff")});
+    admin.merge(&format!("{PODS}/web-0/status"), status).await;
+    let columns = "/actions/1/type /actions/1/object/name /actions/2/type /actions/2/object/name /actions/3/type";
+    shows(&admin, OWN, columns, &["History m Undo m"]).await;
+
+    // An edit within two seconds of the start could be its cause.
+    tokio::time::sleep(std::time::Duration::from_millis(2100)).await;
+    admin.merge(&map, json!({"data": {"a": "good"}})).await;
+    shows(&admin, OWN, columns, &["History m Delete web-0"]).await;
+    let next_step = rows(&admin, OWN, "/nextStep").await.remove(0);
+    assert!(
+        next_step.contains("`keelson history configmap/m -n default`"),
+        "{next_step}"
+    );
+}
+
+#[tokio::test]
 async fn a_pending_claim_is_blamed_on_its_deleted_class_and_not_on_its_user() {
     let cluster = start().await;
     let admin = cluster.admin();
@@ -183,6 +212,24 @@ async fn the_deepest_custom_object_that_is_not_ready_is_the_problem() {
     shows(&admin, OWN, columns, &[expected]).await;
     let viewer = user_with(&cluster, "default", "viewer", view_rule()).await;
     assert_eq!(rows(&viewer, OWN, "/reason").await, [""; 0]);
+}
+
+#[tokio::test]
+async fn the_alert_of_an_event_ends_with_an_edit_that_only_removes_fields() {
+    let (webhook, mut posts) = super::problems::receiver().await;
+    let cluster = start_with(tempfile::tempdir().unwrap(), |options| {
+        options.insight.webhooks = vec![webhook.clone().into()];
+        options.insight.notify_every = std::time::Duration::from_millis(50);
+    })
+    .await;
+    let admin = cluster.admin();
+    let mut next_post = async || crate::harness::in_time(posts.recv()).await.unwrap().1;
+    admin.create(CONFIG_MAPS, config_map("m", json!({"a": "a"}))).await;
+    let map = json!({"kind": "ConfigMap", "namespace": "default", "name": "m"});
+    report(&admin, "failure", map, "Warning", "InvalidCorefile").await;
+    assert_eq!(next_post().await["status"], "firing");
+    admin.merge(&format!("{CONFIG_MAPS}/m"), json!({"data": null})).await;
+    assert_eq!(next_post().await["status"], "resolved");
 }
 
 #[tokio::test]

@@ -97,7 +97,7 @@ async fn a_stalled_disk_is_a_problem_and_fails_only_the_readiness() {
 }
 
 /// Its URL, and the path and the body of each request.
-async fn receiver() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
+pub(super) async fn receiver() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
     let (listener, (sender, posts)) = (
         tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(),
         mpsc::unbounded_channel(),
