@@ -14,7 +14,7 @@ test("marked rows are restarted and deleted together, and a reader is offered ne
   await page.getByRole("grid").press("End");
   await page.getByRole("grid").press("Space");
   await button(page, "Delete").click();
-  await page.getByLabel("Type their number").fill("2");
+  await page.getByLabel("Type 2 to confirm").fill("2");
   await confirm(page, "Delete");
   expect(cluster.kubectl("get deploy -o name")).toBe("deployment.apps/b");
 
@@ -22,6 +22,13 @@ test("marked rows are restarted and deleted together, and a reader is offered ne
   await page.getByRole("checkbox", { name: "Mark all" }).check();
   await expect(page.getByRole("group", { name: "Marked rows" }).getByRole("button")).toHaveText(["Clear"]);
   await expect(page.getByRole("link", { name: "Helm releases" })).toBeHidden();
+});
+
+test("the overview does not call a namespace healthy that the user may not read", async ({ page, cluster }) => {
+  await cluster.open("?ns=kube-system", { token: cluster.user("view") });
+  for (const title of ["Problems", "Recent changes"])
+    await expect(card(page, title)).toContainText("Your rights do not include");
+  await expect(page.getByRole("region", { name: "Health" }).getByRole("link")).toHaveCount(0);
 });
 
 test("pods and nodes have their usage, by which they sort", async ({ page, cluster }) => {

@@ -54,3 +54,9 @@ export function reviewAgain() {
   asked.clear();
   round++;
 }
+
+/** Returns the text for an empty list of problems or changes, which leaves out what the user may not read. */
+export function emptyText(namespace: string, forFullRights: string): string {
+  if (can("list", "pods", namespace) !== false) return forFullRights;
+  return namespace ? "Your rights do not include the pods of this namespace." : "Nothing that your rights include.";
+}

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { type Change, insight, pathOfChange } from "../api/insight";
   import { kindOf } from "../api/kinds.svelte";
-  import { can } from "../api/rights.svelte";
+  import { can, emptyText } from "../api/rights.svelte";
   import { nameOf } from "../api/types";
   import { watchChanges } from "../api/watched.svelte";
   import { href, route } from "../shell/route.svelte";
@@ -93,7 +93,13 @@
     />{/if}
 {/if}
 <div class="panel">
-  <Items {items} error={changes.error} step={PAGE} key={(it) => it.time + nameOf(it)} empty="No changes match.">
+  <Items
+    {items}
+    error={changes.error}
+    step={PAGE}
+    key={(it) => it.time + nameOf(it)}
+    empty={name || route.get("q") ? "No changes match." : emptyText(namespace, "No changes match.")}
+  >
     {#snippet item(change)}
       {const isOpen = $derived(route.get("open") === nameOf(change))}
       <div class="change">

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { hasHistory, insight } from "../api/insight";
   import { EAGER_MS, poll } from "../api/live.svelte";
+  import { emptyText } from "../api/rights.svelte";
   import type { Reference } from "../api/types";
   import { watchChanges } from "../api/watched.svelte";
   import { href } from "../shell/route.svelte";
@@ -45,7 +46,12 @@
 
 <Card title={about ? (hasChanges ? "Changes and events" : "Events") : hasChanges ? "Recent changes" : "Warnings"}>
   {#snippet aside()}{#if !about}<a href={href([hasChanges ? "history" : "events"])}>See all</a>{/if}{/snippet}
-  <Items {items} error={events.error ?? own.error} step={about || !hasChanges ? 12 : 6} empty="Nothing recent.">
+  <Items
+    {items}
+    error={events.error ?? own.error}
+    step={about || !hasChanges ? 12 : 6}
+    empty={about ? "Nothing recent." : emptyText(namespace, "Nothing recent.")}
+  >
     {#snippet item(change)}<Entry {change} hasNamespace={!namespace} />{/snippet}
   </Items>
 </Card>

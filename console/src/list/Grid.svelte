@@ -151,6 +151,7 @@
             type="checkbox"
             aria-label="Mark all, up to {MARKED_MAX}"
             checked={marked.size > 0}
+            indeterminate={marked.size > 0 && marked.size < view.shown.length}
             onchange={toggleAll}
           />
         </div>

@@ -72,7 +72,7 @@
       </Items>
     </div>
     {#if isDanger}
-      <label class="field">Type their number to confirm <input inputmode="numeric" bind:value={typed} /></label>
+      <label class="field">Type {marked.size} to confirm <input inputmode="numeric" bind:value={typed} /></label>
     {/if}
   </Confirm>
 {/if}

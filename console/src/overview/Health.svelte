@@ -34,7 +34,9 @@
   {/if}
 {/snippet}
 <section aria-label="Health">
-  {@render tile("Pods", pods, href(["pods"], { sort: "Ready" }))}
+  {#if !namespace || can("list", "pods", namespace) !== false}
+    {@render tile("Pods", pods, href(["pods"], { sort: "Ready" }))}
+  {/if}
   {#if seesNodes}
     {@render tile("Nodes", nodes, href(["nodes"]))}
     {@render tile("Control-plane nodes", masters)}

@@ -23,7 +23,7 @@
 {#if config.mode === "loopback" && mayBegin}<Forwards />{/if}
 {#if insight("problems")}
   <div class="columns">
-    <Problems items={problems.value} error={problems.error} />
+    <Problems {namespace} items={problems.value} error={problems.error} />
     <div class="stack">
       {#if ofNodes !== undefined && mayBegin}<Usage of={ofNodes ? "node" : "pod"} {namespace} />{/if}
       <Timeline {namespace} />
