@@ -5,7 +5,7 @@
   import Card from "../ui/Card.svelte";
   import Items from "../ui/Items.svelte";
   import Problem from "./Problem.svelte";
-  let { namespace, items, error }: { namespace: string; items?: Item[]; error?: unknown } = $props();
+  let { namespace = "", items, error }: { namespace?: string; items?: Item[]; error?: unknown } = $props();
 </script>
 
 <Card title="Problems">
