@@ -91,6 +91,14 @@ test("a filter finds what the cells show, and namespaces sort by their names alo
   expect(names("", "")).toBe("db,web,aaab");
 });
 
+test("a row from before a column was added has nothing in it", () => {
+  const rows = new Rows(false);
+  rows.put(table([["old", "1"]]), 1);
+  const wider = ["Name", "Value", "Second", "Third"].map((name) => ({ name, type: "string" }));
+  rows.put({ ...table([["young", "1", "2", "young"]]), columnDefinitions: wider }, 1);
+  expect(rows.select("third:young", "Third").map((id) => rows.text(rows.row(id), 0, 0))).toEqual(["young"]);
+});
+
 test("a merge keeps both sides' changes, and names the fields where it cannot", () => {
   for (const row of [
     "{a: 1, b: 1}, {b: 1}, {a: 1, b: 2, c: 3}, {b: 2, c: 3}",

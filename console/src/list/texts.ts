@@ -56,12 +56,13 @@ export class Texts {
     return this.chunk(position)[position % CHUNK_BYTES] ?? END;
   }
 
-  /** Returns the position after the next `count` separators, which the text must have. */
+  /** Returns the position after the next `count` separators. If the text ends before, that of its last byte. */
   after(position: number, separator: number, count: number): number {
     const chunk = this.chunk(position);
     const start = position % CHUNK_BYTES;
     let at = start;
-    while (count > 0 && at < CHUNK_BYTES) if (chunk[at++] === separator) count--;
+    while (count > 0 && (chunk[at] ?? END) !== END) if (chunk[at++] === separator) count--;
+    if (chunk[at] === END) at--;
     return position + at - start;
   }
 
