@@ -41,14 +41,15 @@ const fn quick(workload: Workload) -> Workload {
     }
 }
 
-const fn scattered(workload: Workload) -> Workload {
-    Workload {
-        data: Data {
-            scattered: true,
-            ..workload.data
-        },
-        ..workload
-    }
+/// Returns the workload on a store whose keys were written once, in their order.
+const fn fresh(mut workload: Workload) -> Workload {
+    workload.data.is_aged = false;
+    workload
+}
+
+const fn uncached(mut workload: Workload) -> Workload {
+    workload.has_value_cache = false;
+    workload
 }
 
 const PUT: Work = Work::Put { value: 256 };
@@ -76,6 +77,7 @@ const SMALL: &[Workload] = &[
     quick(row("put-1x256", 1, 256, PUT)),
     row("put-1x1000", 1, 1000, PUT),
     row("put-3x1", 3, 1, PUT),
+    row("put-3x1-slow-leader", 3, 1, Work::Own(crate::slow_leader::measure)),
     row("put-3x64", 3, 64, PUT),
     quick(row("put-3x256", 3, 256, PUT)),
     row("put-3x1000", 3, 1000, PUT),
@@ -113,13 +115,19 @@ const LARGE: &[Workload] = &[
     quick(large("list-100000", 100_000, 1, Work::List)),
     large("restart-100000", 100_000, 1, WARM),
     quick(large("update-100000", 100_000, 256, UPDATE)),
-    scattered(large("list-scattered-100000", 100_000, 1, Work::List)),
+    uncached(large("page-500-uncached-100000", 100_000, 1, PAGE)),
+    uncached(large("list-uncached-100000", 100_000, 1, Work::List)),
+    uncached(large("list-stream-uncached-100000", 100_000, 1, Work::ListStream)),
+    uncached(large("list-paged-uncached-100000", 100_000, 1, PAGED)),
+    fresh(large("page-500-fresh-100000", 100_000, 1, PAGE)),
+    fresh(large("list-fresh-100000", 100_000, 1, Work::List)),
     large("list-200000", 200_000, 1, Work::List),
     large("list-stream-200000", 200_000, 1, Work::ListStream),
     large("size-1000000", 1_000_000, 1, Work::Size),
     large("page-500-of-1000000", 1_000_000, 1, PAGE),
     large("count-1000000", 1_000_000, 1, Work::Count),
-    large("get-uncached-1000000", 1_000_000, 256, LINEARIZABLE),
+    large("get-1000000", 1_000_000, 256, LINEARIZABLE),
+    uncached(large("get-uncached-1000000", 1_000_000, 256, LINEARIZABLE)),
     large("snapshot-1GiB", 1_000_000, 1, Work::Idle(Upkeep::Snapshot)),
     large("join-1GiB", 1_000_000, 1, Work::Idle(Upkeep::Join)),
     large("restart-1000000", 1_000_000, 1, WARM),

@@ -3,7 +3,7 @@
 use crate::answers;
 use crate::calls::{Call, Calls, Simple};
 use crate::load::{Outcome, Plan, Until, run_calls};
-use crate::requests as ask;
+use crate::requests::{self as ask, Random};
 use crate::target::Cluster;
 use crate::workload::Data;
 use keelson_bench_load::process::Usage;
@@ -11,8 +11,6 @@ use std::io;
 
 const CONNECTIONS: usize = 16;
 const OUTSTANDING: usize = 512;
-/// Prime, and no divisor of a number of keys here: steps of it touch each key once.
-const STRIDE: u64 = 7_368_787;
 
 /// Keys that were written, as their client remembers them.
 #[derive(Default)]
@@ -21,7 +19,7 @@ pub struct Filled {
     pub revisions: Vec<i64>,
     /// Keys created after those, with the numbers that follow.
     pub created: u64,
-    /// How the filling went.
+    /// How the first writing of the keys went, and what it used.
     pub outcome: Outcome,
     pub used: Usage,
     /// What the data took on disk afterwards; 0 where it was not looked at.
@@ -30,15 +28,15 @@ pub struct Filled {
 
 struct Filling<'a> {
     value_bytes: usize,
-    keys: u64,
-    stride: u64,
+    /// The keys, in the order in which they are written.
+    order: &'a [u64],
     revisions: &'a mut [i64],
 }
 
 impl Calls for Filling<'_> {
     fn next(&mut self, n: u64, out: &mut Vec<u8>) -> Call {
-        let tag = n * self.stride % self.keys;
-        ask::put(tag, ask::value(tag, self.value_bytes), out);
+        let tag = self.order.get(n as usize).copied().unwrap_or_default();
+        ask::put(tag, ask::value(n, self.value_bytes), out);
         Call { path: None, tag }
     }
     fn answered(&mut self, tag: u64, message: &[u8]) -> bool {
@@ -66,22 +64,34 @@ pub fn puts(cluster: &Cluster, puts: u64, next: impl FnMut(u64, &mut Vec<u8>)) -
     put_all(cluster, puts, &mut Simple(next))
 }
 
-/// Writes the keys, each by a put of its own.
+/// Writes the keys, each by a put of its own, and ages the store if the data asks for that.
 pub fn fill(cluster: &Cluster, data: &Data) -> io::Result<Filled> {
-    let mut revisions = vec![0; usize::try_from(data.keys).map_err(io::Error::other)?];
-    let mut calls = Filling {
-        value_bytes: data.value,
-        keys: data.keys.max(1),
-        stride: if data.scattered { STRIDE } else { 1 },
-        revisions: &mut revisions,
+    let mut order: Vec<u64> = (0..data.keys).collect();
+    let mut revisions = vec![0; order.len()];
+    let mut write_in = |order: &[u64]| {
+        let mut calls = Filling {
+            value_bytes: data.value,
+            order,
+            revisions: &mut revisions,
+        };
+        put_all(cluster, data.keys, &mut calls)
     };
     let before = cluster.usage()?;
-    let outcome = put_all(cluster, data.keys, &mut calls)?;
+    let outcome = write_in(&order)?;
+    let used = cluster.usage()?.since(before);
+    if data.is_aged && data.keys > 0 {
+        let mut random = Random::new(5);
+        for last in (1..order.len()).rev() {
+            order.swap(last, random.below(last as u64 + 1) as usize);
+        }
+        write_in(&order)?;
+        crate::upkeep::compact(&cluster.leader()?)?;
+    }
     Ok(Filled {
         revisions,
         created: 0,
         outcome,
-        used: cluster.usage()?.since(before),
+        used,
         disk_bytes: 0,
     })
 }

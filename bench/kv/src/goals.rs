@@ -13,27 +13,37 @@ enum Goal {
     Figure(&'static str, f64),
     /// The most that a figure of ours may be, whatever etcd's is.
     AtMost(&'static str, f64),
+    /// The least share of the floor's rate, in percent.
+    FloorPercent(f64),
 }
-use Goal::{AtMost, Cpu, Figure, P99, Rate};
+use Goal::{AtMost, Cpu, Figure, FloorPercent, P99, Rate};
+
+/// No rate has to exceed this share of the floor's.
+const FLOOR_SHARE_MAX: f64 = 0.8;
 
 const DURING: &str = "p99 meanwhile over undisturbed";
 
 const GOALS: &[(&str, &[Goal])] = &[
-    ("put-1x1", &[Figure("median beyond those", 3.0)]),
-    ("put-3x1", &[Figure("median beyond those", 3.0)]),
+    ("put-1x1", &[FloorPercent(55.0)]),
+    ("put-3x1", &[FloorPercent(40.0)]),
+    ("put-3x1-slow-leader", &[AtMost(crate::slow_leader::P99, 5.0)]),
     ("put-1x256", &[Rate(2.2), Cpu(3.0)]),
     ("put-1x1000", &[Rate(4.5), Cpu(3.0)]),
     ("put-3x256", &[Rate(3.0), P99(3.0), Cpu(3.0)]),
-    ("put-3x1000", &[Rate(4.5), P99(3.0), Cpu(3.0)]),
-    ("update-1000000", &[Rate(4.0), P99(8.0)]),
-    ("get-linearizable-1x256", &[Rate(4.0), Cpu(2.5)]),
-    ("get-serializable-1x256", &[Rate(4.0), Cpu(2.5)]),
-    ("get-linearizable-3x256", &[Rate(4.0), Cpu(2.5)]),
-    ("get-serializable-3x256", &[Rate(4.0), Cpu(2.5)]),
-    ("list-100000", &[Rate(5.0), AtMost("memory growth", 32.0)]),
-    ("list-200000", &[Rate(5.0), AtMost("memory growth", 32.0)]),
-    ("page-500-of-100000", &[Rate(20.0)]),
-    ("page-500-of-1000000", &[Rate(20.0)]),
+    ("put-3x1000", &[Rate(4.0), P99(3.0), Cpu(3.0)]),
+    ("update-1000000", &[Rate(4.0)]),
+    ("update-watched-1000000", &[Rate(5.0)]),
+    ("get-linearizable-1x256", &[Rate(4.5), Cpu(2.5)]),
+    ("get-serializable-1x256", &[Rate(4.5), Cpu(2.5)]),
+    ("get-linearizable-3x256", &[Rate(4.5), Cpu(2.5)]),
+    ("get-serializable-3x256", &[Rate(4.5), Cpu(2.5)]),
+    ("get-1000000", &[Rate(4.5)]),
+    ("list-100000", &[Rate(6.0), AtMost("memory growth", 32.0)]),
+    ("list-200000", &[Rate(6.0), AtMost("memory growth", 32.0)]),
+    ("list-uncached-100000", &[Rate(2.0)]),
+    ("page-500-of-100000", &[Rate(10.0)]),
+    ("page-500-of-1000000", &[Rate(10.0)]),
+    ("page-500-uncached-100000", &[Rate(2.0)]),
     ("count-100000", &[Rate(20.0)]),
     ("count-1000000", &[Rate(20.0)]),
     (
@@ -43,16 +53,10 @@ const GOALS: &[(&str, &[Goal])] = &[
     ("lease-keepalive-1x256", &[Rate(1.6), Cpu(2.5)]),
     (
         "size-1000000",
-        &[
-            Figure("resident when filled", 2.0),
-            Figure("after a start, but files", 2.0),
-            Figure("on disk", 1.25),
-        ],
+        &[Figure("the same without our cache", 2.0), Figure("on disk", 1.25)],
     ),
     ("lease-keepalive-3x256", &[Rate(3.0)]),
     ("watch-1000-on-1-key", &[Rate(4.0)]),
-    ("snapshot-1GiB", &[Rate(1.5)]),
-    ("join-1GiB", &[Rate(1.5)]),
     (
         "renewals-during-giants-3",
         &[AtMost("longest renewal", 100.0), AtMost("elections", 0.0)],
@@ -76,7 +80,7 @@ impl Verdict {
     pub fn reached(&self) -> bool {
         match self.goal {
             AtMost(_, most) => self.measured <= most,
-            Rate(least) | P99(least) | Cpu(least) | Figure(_, least) => self.measured >= least,
+            Rate(least) | P99(least) | Cpu(least) | Figure(_, least) | FloorPercent(least) => self.measured >= least,
         }
     }
 }
@@ -90,8 +94,13 @@ impl fmt::Display for Verdict {
             Cpu(n) => ("CPU an operation", ">=", n),
             Figure(name, n) => (name, ">=", n),
             AtMost(name, n) => (name, "<=", n),
+            FloorPercent(n) => ("share of the floor", ">=", n),
         };
-        let unit = if matches!(self.goal, AtMost(..)) { "" } else { "x" };
+        let unit = match self.goal {
+            AtMost(..) => "",
+            FloorPercent(_) => "%",
+            _ => "x",
+        };
         write!(
             f,
             "goal: {name} {sign} {}{unit}: {}{unit}, {verdict}",
@@ -108,9 +117,13 @@ pub fn of(row: &Row) -> impl Iterator<Item = Verdict> {
         .find(|(name, _)| *name == row.workload && !row.ours.is_empty() && !row.etcd.is_empty())
         .map_or(&[][..], |(_, goals)| goals);
     goals.iter().map(|goal| Verdict {
-        goal: *goal,
+        goal: match (*goal, row.floor()) {
+            (Rate(ratio), Some(floor)) => Rate(ratio.min(FLOOR_SHARE_MAX * floor / row.rate().etcd)),
+            (goal, _) => goal,
+        },
         measured: match *goal {
             Rate(_) => row.rate().ratio(),
+            FloorPercent(_) => row.floor().map_or(f64::NAN, |floor| 100.0 * row.rate().ours / floor),
             P99(_) => row.p99().ratio(),
             Cpu(_) => row.cpu().ratio(),
             Figure(name, _) => row.figure(name).map_or(f64::NAN, |p| p.ratio()),

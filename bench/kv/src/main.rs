@@ -20,10 +20,12 @@ mod leases;
 mod lists;
 mod load;
 mod measure;
+mod pods;
 mod report;
 mod requests;
 mod restart;
 mod rounds;
+mod slow_leader;
 mod socket;
 mod target;
 mod txns;
@@ -48,7 +50,7 @@ use workload::Workload;
 #[derive(Parser)]
 #[command(about = "Measures the datastore beside a real etcd, in one run")]
 struct Args {
-    /// Our program, one that takes etcd's flags
+    /// Our program: `keelson`, or one that takes etcd's flags itself
     #[arg(long)]
     ours: PathBuf,
     /// The real etcd

@@ -15,6 +15,8 @@ use std::path::Path;
 use std::time::Duration;
 
 const MB: f64 = 1e6;
+/// The name of the rate in the first moments after a start, when no cache of the process is warm.
+pub const AFTER_START: &str = "right after a start";
 
 /// How many connections clients of such a number open; etcd's own benchmark would be told so too.
 pub fn connections(outstanding: usize) -> usize {
@@ -134,6 +136,7 @@ pub fn sample(outcome: &Outcome, used: Usage) -> Sample {
         written_bytes: used.written_bytes,
         disk_bytes: 0,
         failures: outcome.failures,
+        floor_per_second: None,
         figures: Vec::new(),
     }
 }
@@ -162,15 +165,22 @@ fn watched(cluster: &mut Cluster, plan: FanOut, time: Duration) -> io::Result<Sa
 }
 
 /// How the cluster was filled, and what it takes.
-fn size(cluster: &Cluster, workload: &Workload, filled: &Filled) -> io::Result<Sample> {
+fn size(cluster: &mut Cluster, workload: &Workload, filled: &Filled) -> io::Result<Sample> {
     if lists::count(cluster)? != workload.data.keys {
         return Err(io::Error::other("the count is not the number of keys"));
     }
-    let now = cluster.usage()?;
+    let mut usage_after_a_start = |has_value_cache| {
+        cluster.restart(has_value_cache)?;
+        cluster.wait_until_quiet()?;
+        cluster.usage()
+    };
+    let uncached = usage_after_a_start(false)?;
+    let now = usage_after_a_start(true)?;
     let figures = vec![
         Figure::cost("resident when filled", "MB", filled.used.resident_bytes as f64 / MB),
         Figure::cost("resident after a start", "MB", now.resident_bytes as f64 / MB),
         Figure::cost("after a start, but files", "MB", now.anonymous_bytes as f64 / MB),
+        Figure::cost("the same without our cache", "MB", uncached.anonymous_bytes as f64 / MB),
         Figure::cost("on disk", "MB", filled.disk_bytes as f64 / MB),
     ];
     Ok(Sample {
@@ -183,6 +193,9 @@ fn size(cluster: &Cluster, workload: &Workload, filled: &Filled) -> io::Result<S
 
 /// One round on a cluster that runs and is filled.
 pub fn on(cluster: &mut Cluster, workload: &Workload, filled: &mut Filled, time: Duration) -> io::Result<Sample> {
+    if cluster.has_value_cache != workload.has_value_cache {
+        cluster.restart(workload.has_value_cache)?;
+    }
     match workload.work {
         Work::Restart { cold } => return restart::measure(cluster, cold, time),
         Work::Watch(plan) => return watched(cluster, plan, time),
@@ -199,11 +212,17 @@ pub fn on(cluster: &mut Cluster, workload: &Workload, filled: &mut Filled, time:
         }
         _ => {}
     }
+    let mut after_start = None;
+    if !matches!(workload.work, Work::LeaseGrant | Work::LeaseKeepAlive { .. }) {
+        cluster.restart(workload.has_value_cache)?;
+        after_start = Some(drive(cluster, workload, filled, Until::Elapsed(time / 3))?.0);
+        cluster.wait_until_quiet()?;
+    }
     let whole = matches!(workload.work, Work::List | Work::ListStream | Work::ListPaged { .. });
     if whole {
         // Memory that an earlier load left free would hide what this one takes.
-        cluster.stop()?;
-        cluster.run()?;
+        cluster.restart(workload.has_value_cache)?;
+        cluster.wait_until_quiet()?;
         cluster.forget_peak()?;
     }
     let alone = cluster.usage()?.resident_bytes;
@@ -215,8 +234,18 @@ pub fn on(cluster: &mut Cluster, workload: &Workload, filled: &mut Filled, time:
         let grown = cluster.peak_bytes()?.saturating_sub(alone) as f64 / MB;
         figures.push(Figure::cost("memory growth", "MB", grown));
     }
+    if let Some(after_start) = after_start {
+        figures.push(Figure::gain(AFTER_START, "/s", after_start.per_second()));
+    }
+    let mut floor_per_second = None;
+    if cluster.is_ours() {
+        cluster.wait_until_quiet()?;
+        let response_bytes = (outcome.body_bytes / outcome.calls.max(1)) as usize;
+        floor_per_second = floor::per_second(workload, response_bytes, time / 3, cluster.dir())?;
+    }
     Ok(Sample {
         figures,
+        floor_per_second,
         ..sample(&outcome, used)
     })
 }
@@ -233,15 +262,8 @@ pub fn fresh(kind: &Kind, workload: &Workload, dir: &Path, time: Duration) -> io
     }
     let mut cluster = Cluster::start_for(kind, &workload.data, dir)?;
     let mut filled = fill(&cluster, &workload.data)?;
-    let mut sample = on(&mut cluster, workload, &mut filled, time)?;
+    let sample = on(&mut cluster, workload, &mut filled, time)?;
     cluster.stop()?;
-    if let (Work::Put { .. }, 1) = (workload.work, workload.outstanding) {
-        let bare = floor::put_us(workload.data.members, dir)?;
-        sample.figures.extend([
-            Figure::cost("bare syncs and round trips", "us", bare),
-            Figure::cost("median beyond those", "us", sample.p50_us - bare),
-        ]);
-    }
     Ok(Sample {
         disk_bytes: cluster.disk_bytes()?,
         ..sample

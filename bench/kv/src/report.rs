@@ -79,6 +79,12 @@ impl Row {
         self.of(true, |s| s.cpu_us)
     }
 
+    /// Returns the rate of the floor, if the workload has one.
+    pub fn floor(&self) -> Option<f64> {
+        self.ours.first()?.floor_per_second?;
+        Some(median(self.ours.iter().filter_map(|sample| sample.floor_per_second)))
+    }
+
     /// A figure of the workload's own.
     pub fn figure(&self, name: &str) -> Option<Pair> {
         let known = |s: &Sample| s.figures.iter().find(|f| f.name == name).cloned();
@@ -162,6 +168,13 @@ pub fn below(row: &Row) -> Vec<String> {
         if let Some(pair) = row.figure(figure.name) {
             lines.push(format!("    {:<27} | {}  {}", figure.name, three(pair), figure.unit));
         }
+    }
+    if let Some(floor) = row.floor() {
+        let [ours, etcd] = [row.rate().ours, row.rate().etcd].map(|rate| short(100.0 * rate / floor));
+        lines.push(format!(
+            "    floor: {}/s; ours {ours}% of it, etcd {etcd}%",
+            short(floor)
+        ));
     }
     lines.extend(by_thread(row));
     lines.extend(goals::of(row).map(|verdict| format!("    {verdict}")));

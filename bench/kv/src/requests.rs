@@ -4,7 +4,8 @@ use keelson_proto::etcdserverpb as pb;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use prost::Message;
-use std::sync::LazyLock;
+
+pub use crate::pods::value;
 
 pub const PUT: &str = "/etcdserverpb.KV/Put";
 pub const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -27,21 +28,6 @@ impl Random {
         self.0 ^= self.0 >> 27;
         (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 33) % n.max(1)
     }
-    /// Bytes that no compression shrinks.
-    pub fn bytes(&mut self, n: usize) -> Vec<u8> {
-        (0..n).map(|_| self.below(256) as u8).collect()
-    }
-}
-
-const POOL_BYTES: usize = 8 << 20;
-
-/// The value of the n-th request: values that differ and that no compression shrinks, cheaply, as pieces of one random
-/// block from ever another place.
-pub fn value(n: u64, bytes: usize) -> &'static [u8] {
-    static POOL: LazyLock<Vec<u8>> = LazyLock::new(|| Random::new(23).bytes(POOL_BYTES));
-    let last = POOL.len().saturating_sub(bytes) as u64;
-    let at = Random::new(n).below(last + 1) as usize;
-    POOL.get(at..at + bytes).unwrap_or(&POOL)
 }
 
 /// Keys in kube-apiserver's manner, all of one length.

@@ -10,9 +10,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// After a filling, so that what the members still have to put away counts as theirs.
-const SETTLE: Duration = Duration::from_secs(1);
-
 pub struct Options {
     pub sides: Vec<Kind>,
     pub rounds: usize,
@@ -142,10 +139,9 @@ impl Side {
 
 fn filled(kind: &Kind, data: &Data, dir: &Path) -> io::Result<(Cluster, Filled)> {
     let mut cluster = Cluster::start_for(kind, data, dir)?;
-    let before = cluster.usage()?;
     let mut filled = fill(&cluster, data)?;
-    std::thread::sleep(SETTLE);
-    filled.used = cluster.usage()?.since(before);
+    cluster.wait_until_quiet()?;
+    filled.used.resident_bytes = cluster.usage()?.resident_bytes;
     cluster.stop()?;
     filled.disk_bytes = cluster.disk_bytes()?;
     Ok((cluster, filled))

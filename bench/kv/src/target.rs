@@ -13,6 +13,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const START_MAX: Duration = Duration::from_secs(60);
+/// Members count as quiet when they use less than this share of a core, which leaves room for our scrub.
+const QUIET_CORE_SHARE: f64 = 0.25;
+const QUIET_PERIOD: Duration = Duration::from_millis(200);
 const LOOK: Duration = Duration::from_millis(2);
 
 /// A program that takes etcd's flags.
@@ -39,6 +42,10 @@ pub struct Cluster {
     /// For clients, members, metrics and HTTP.
     ports: Vec<[u16; 4]>,
     wire: Wire,
+    /// Whether our members have their value cache, from the next start on.
+    pub has_value_cache: bool,
+    /// How much longer each sync of the first member takes, from the next start on.
+    pub first_member_sync_delay: Option<Duration>,
 }
 
 impl Cluster {
@@ -52,6 +59,8 @@ impl Cluster {
         let ports = free_ports(data.members * 4)?.as_chunks().0.to_vec();
         let mut cluster = Cluster {
             wire: data.wire,
+            has_value_cache: true,
+            first_member_sync_delay: None,
             kind: kind.clone(),
             members: Vec::new(),
             dir: dir.to_owned(),
@@ -72,6 +81,63 @@ impl Cluster {
             wait_healthy(member, begin)?;
         }
         Ok(begin.elapsed())
+    }
+
+    /// Returns the command of a member, without etcd's flags.
+    fn command(&self, member: usize) -> Command {
+        let mut command = Command::new(&self.kind.program);
+        if let Some(delay) = self.first_member_sync_delay.filter(|_| member == 0) {
+            // With these options the member stays our child, and only its syncs are stopped.
+            command = Command::new("strace");
+            command
+                .args([
+                    "--daemonize",
+                    "--follow-forks",
+                    "--seccomp-bpf",
+                    "--output=/dev/null",
+                    "--trace=fsync,fdatasync",
+                ])
+                .arg(format!("--inject=fsync,fdatasync:delay_exit={}", delay.as_micros()))
+                .arg(&self.kind.program);
+        }
+        if self.kind.program.file_name().is_some_and(|name| name == "keelson") {
+            command.arg("kvstore");
+        }
+        if !self.has_value_cache {
+            // etcd would refuse the flag, and passes over the variable.
+            command.env("ETCD_VALUE_CACHE_BYTES", "0");
+        }
+        command
+    }
+
+    /// Stops the members and starts them again.
+    pub fn restart(&mut self, has_value_cache: bool) -> io::Result<()> {
+        self.stop()?;
+        self.has_value_cache = has_value_cache;
+        self.run().map(drop)
+    }
+
+    /// Waits until the members have done what a start or a filling left them to do, but no longer than a start may take.
+    pub fn wait_until_quiet(&self) -> io::Result<()> {
+        let began = Instant::now();
+        while began.elapsed() < START_MAX {
+            let before = self.usage()?;
+            std::thread::sleep(QUIET_PERIOD);
+            if self.usage()?.since(before).cpu_seconds < QUIET_PERIOD.as_secs_f64() * QUIET_CORE_SHARE {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether these members are Keelson's.
+    pub fn is_ours(&self) -> bool {
+        self.kind.name == "ours"
+    }
+
+    /// Returns the directory that holds the members' data.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     fn spawn(&self, n: usize, state: &str) -> io::Result<Process> {
@@ -100,7 +166,8 @@ impl Cluster {
             .collect();
         let [clients_at, peers_at] = [client, peer].map(|port| format!("{scheme}://127.0.0.1:{port}"));
         let log = File::create(self.dir.join(format!("m{n}.log")))?;
-        let child = Command::new(&self.kind.program)
+        let child = self
+            .command(n)
             .args(["--name", &format!("m{n}")])
             .arg("--data-dir")
             .arg(self.dir.join(format!("m{n}")))

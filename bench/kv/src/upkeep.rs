@@ -115,7 +115,8 @@ pub fn load(cluster: &Cluster, until: Until<'_>) -> io::Result<Outcome> {
     })
 }
 
-fn compact(address: &str) -> io::Result<()> {
+/// Compacts to the newest revision, and waits until the old versions are deleted.
+pub fn compact(address: &str) -> io::Result<()> {
     let request = pb::CompactionRequest {
         revision: revision(address)?,
         physical: true,

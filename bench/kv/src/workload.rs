@@ -25,6 +25,8 @@ pub struct Sample {
     /// What the data takes on disk at the end; 0 where it was not looked at.
     pub disk_bytes: u64,
     pub failures: u64,
+    /// The rate of a server that does only the input and output, where that was measured.
+    pub floor_per_second: Option<f64>,
     /// What else the workload tells, each under a name of its own.
     pub figures: Vec<Figure>,
 }
@@ -139,19 +141,19 @@ pub struct Data {
     pub keys: u64,
     /// Bytes of a value.
     pub value: usize,
-    /// Whether keys were written in an order that has nothing to do with theirs.
-    pub scattered: bool,
+    /// Whether every key was written again in random order, and the store then compacted.
+    pub is_aged: bool,
     pub wire: Wire,
 }
 
 impl Data {
-    /// Written in the order of the keys.
+    /// Returns aged data, without TLS.
     pub const fn new(members: usize, keys: u64, value: usize) -> Data {
         Data {
             members,
             keys,
             value,
-            scattered: false,
+            is_aged: true,
             wire: Wire::Plain,
         }
     }
@@ -174,6 +176,8 @@ pub struct Workload {
     pub data: Data,
     pub outstanding: usize,
     pub work: Work,
+    /// Whether our value cache is on. etcd ignores this.
+    pub has_value_cache: bool,
     /// Part of `--quick`.
     pub quick: bool,
 }
@@ -186,6 +190,7 @@ impl Workload {
             data,
             outstanding,
             work,
+            has_value_cache: true,
             quick: false,
         }
     }

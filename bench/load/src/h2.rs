@@ -3,8 +3,8 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const FRAME_HEADER_BYTES: usize = 9;
+pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const FRAME_HEADER_BYTES: usize = 9;
 /// What a peer may send before it hears from us: the largest window there is.
 const WINDOW_BYTES: u32 = (1 << 31) - 1;
 /// The connection's window is opened again after so many bytes.
@@ -18,7 +18,7 @@ const INPUT_BYTES: usize = FRAME_BYTES_MAX as usize + FRAME_HEADER_BYTES + READ_
 /// Unsent bytes that may wait for the socket.
 const UNSENT_BYTES_MAX: usize = 64 << 20;
 
-mod kind {
+pub mod kind {
     pub const DATA: u8 = 0;
     pub const HEADERS: u8 = 1;
     pub const RST_STREAM: u8 = 3;
@@ -27,9 +27,9 @@ mod kind {
     pub const GOAWAY: u8 = 7;
     pub const WINDOW_UPDATE: u8 = 8;
 }
-const END_STREAM: u8 = 1;
+pub const END_STREAM: u8 = 1;
 const ACK: u8 = 1;
-const END_HEADERS: u8 = 4;
+pub const END_HEADERS: u8 = 4;
 
 /// What came from the server.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,6 +60,28 @@ impl<'a> Event<'a> {
     }
 }
 
+/// A frame that was received.
+pub struct Frame<'a> {
+    pub kind: u8,
+    pub flags: u8,
+    pub stream: u32,
+    pub payload: &'a [u8],
+}
+
+impl Frame<'_> {
+    /// Returns the frame with which the bytes begin, if all of it is there.
+    pub fn parse(bytes: &[u8]) -> Option<Frame<'_>> {
+        let (&[high, middle, low, kind, flags, ref stream @ ..], body) =
+            bytes.split_first_chunk::<FRAME_HEADER_BYTES>()?;
+        Some(Frame {
+            kind,
+            flags,
+            stream: u32::from_be_bytes(*stream) & 0x7fff_ffff,
+            payload: body.get(..u32::from_be_bytes([0, high, middle, low]) as usize)?,
+        })
+    }
+}
+
 /// A connection over a socket of any kind, which may block or not.
 pub struct Connection<S> {
     socket: S,
@@ -80,7 +102,8 @@ fn frame_header(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, length: usi
     out.extend_from_slice(&[high, middle, low, kind, flags, a, b, c, d]);
 }
 
-fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+/// Appends one frame.
+pub fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
     frame_header(out, kind, flags, stream, payload.len());
     out.extend_from_slice(payload);
 }
@@ -167,17 +190,12 @@ impl<S: Read + Write> Connection<S> {
         let input = std::mem::take(&mut self.input);
         let filled = self.kept + read;
         let mut rest = input.get(..filled).unwrap_or_default();
-        while let Some((header, body)) = rest.split_at_checked(FRAME_HEADER_BYTES) {
-            let length = usize::from(header[0]) << 16 | usize::from(header[1]) << 8 | usize::from(header[2]);
-            if length > FRAME_BYTES_MAX as usize {
-                return Err(io::Error::other("a frame larger than announced"));
-            }
-            let Some((payload, after)) = body.split_at_checked(length) else {
-                break;
-            };
-            let stream = u32::from_be_bytes([header[5], header[6], header[7], header[8]]) & 0x7fff_ffff;
-            self.handle(header[3], header[4], stream, payload, &mut on)?;
-            rest = after;
+        while let Some(frame) = Frame::parse(rest) {
+            self.handle(frame.kind, frame.flags, frame.stream, frame.payload, &mut on)?;
+            rest = rest.get(FRAME_HEADER_BYTES + frame.payload.len()..).unwrap_or_default();
+        }
+        if rest.len() >= FRAME_HEADER_BYTES + FRAME_BYTES_MAX as usize {
+            return Err(io::Error::other("a frame larger than announced"));
         }
         self.kept = rest.len();
         self.input = input;

@@ -69,6 +69,8 @@ bugs! {
         "A progress notification overtakes events that the client has yet to be sent."
     CompactionOffByOne "compaction-off-by-one"
         "Compaction takes the versions that are seen at the compacted revision itself."
+    NewestForOldRevision "newest-for-old-revision"
+        "A read at an old revision gets the key's newest value, if the value cache holds that."
     RevisionRewindsAfterCrash "revision-rewinds-after-crash"
         "The revision is stored as it was before a batch: a restarted member counts some revisions twice."
     LeaseOnWallClock "lease-on-wall-clock"

@@ -214,6 +214,14 @@ pub fn rows() -> Vec<Row> {
             ..USUAL
         },
         Row {
+            bug: Bug::NewestForOldRevision,
+            workloads: &["past"],
+            flags: &["--value-cache-bytes=-1"],
+            time: Duration::from_secs(10),
+            expect: &[("past", &["wrong-past"])],
+            ..USUAL
+        },
+        Row {
             bug: Bug::RevisionRewindsAfterCrash,
             workloads: &["register"],
             faults: &["kill"],

@@ -14,6 +14,7 @@ const KNOBS: &[(&str, &[&str])] = &[
     ("watch-progress-notify-interval", &["200ms", "1s"]),
     ("compaction-batch-limit", &["10", "100", "1000"]),
     ("serving-threads", &["1", "3"]),
+    ("value-cache-bytes", &["0", "20000", "-1"]),
 ];
 
 /// The flags of all members for this seed, with these, which win over what is drawn.

@@ -247,20 +247,20 @@ impl World {
         }
         member.kill();
         member.disk.mount()?;
-        // etcd and released versions refuse this flag, and pass over the variable.
-        const THREADS: &str = "--serving-threads=";
-        let (threads, flags): (Vec<_>, Vec<_>) = self
-            .spec
-            .flags
-            .iter()
-            .cloned()
-            .partition(|flag| flag.starts_with(THREADS));
-        let mut launch = Launch::new(self.spec.target.program(), &self.log(node))
-            .args(self.spec.target.verb())
-            .args(member.flags(&flags));
-        for flag in threads {
-            launch = launch.env("KEELSON_DATASTORE_THREADS", flag.trim_start_matches(THREADS));
+        // etcd and released versions refuse these flags, and pass over the variables.
+        const OWN_FLAGS: [(&str, &str); 2] = [
+            ("--serving-threads=", "KEELSON_DATASTORE_THREADS"),
+            ("--value-cache-bytes=", "ETCD_VALUE_CACHE_BYTES"),
+        ];
+        let mut launch = Launch::new(self.spec.target.program(), &self.log(node)).args(self.spec.target.verb());
+        let mut flags = Vec::new();
+        for flag in &self.spec.flags {
+            match OWN_FLAGS.iter().find(|(prefix, _)| flag.starts_with(prefix)) {
+                Some((prefix, variable)) => launch = launch.env(variable, flag.trim_start_matches(prefix)),
+                None => flags.push(flag.clone()),
+            }
         }
+        launch = launch.args(member.flags(&flags));
         launch.network = Some(member.namespace.file());
         if let Some(bug) = &self.spec.bug {
             launch = launch.env("KEELSON_BUG", bug);

@@ -19,6 +19,7 @@ mod gates;
 mod help;
 mod host;
 mod logs;
+mod memory_limit;
 mod notice;
 mod notify;
 mod options;

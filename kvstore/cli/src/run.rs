@@ -179,7 +179,7 @@ async fn serve(settings: &Settings, data_dir: &Path) -> Result<End, String> {
         }
     }
     let server = tokio::select! {
-        started = Server::start_with_threads(options, usize::try_from(settings.serving_threads).unwrap_or(usize::MAX)) => match started {
+        started = Server::start_with_tuning(options, options::tuning(settings)) => match started {
             Ok(server) => server,
             Err(keelson_kvstore::Error::Removed(why)) => {
                 logs::warn("server error").with("error", why).log();

@@ -212,6 +212,7 @@ pub struct Settings {
     pub accept_log_loss: bool,
     pub unsafe_no_fsync: bool,
     pub serving_threads: u64,
+    pub value_cache_bytes: i64,
     pub config_file: String,
     pub print_version: bool,
 }
@@ -302,6 +303,7 @@ impl Default for Settings {
             accept_log_loss: false,
             unsafe_no_fsync: false,
             serving_threads: 0,
+            value_cache_bytes: -1,
             config_file: String::new(),
             print_version: false,
         }

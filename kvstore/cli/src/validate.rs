@@ -205,6 +205,12 @@ fn limits(s: &Settings, notices: &mut Vec<Notice>) -> Result<(), String> {
                 .with("recommended-request-bytes", REQUEST_BYTES_RECOMMENDED),
         );
     }
+    if s.value_cache_bytes < -1 {
+        return Err(format!(
+            "--value-cache-bytes must be a size, 0 for no cache, or -1 for a tenth of the memory (set to {})",
+            s.value_cache_bytes
+        ));
+    }
     if s.max_learners < 0 {
         return Err(format!(
             "--max-learners must not be negative (set to {})",

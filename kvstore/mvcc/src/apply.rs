@@ -104,8 +104,11 @@ impl StateMachine for Store {
 
     fn flush(&self) -> Result<(), StorageError> {
         let applied_index = self.state.read().applied.index;
-        self.db.load_full().flush()?;
-        self.flushed_index.fetch_max(applied_index, Ordering::AcqRel);
+        let db = self.db.load_full();
+        let written_point = db.write_queue().written_point();
+        let written_index = written_point.map_or(applied_index, |point| point.applied_index.min(applied_index));
+        db.flush()?;
+        self.flushed_index.fetch_max(written_index, Ordering::AcqRel);
         Ok(())
     }
 

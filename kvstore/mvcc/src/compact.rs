@@ -49,7 +49,7 @@ pub enum Slice {
     Done,
     /// More to do now.
     More,
-    /// A reader is at a revision below the compaction; try again when it has gone.
+    /// A reader is at a revision below the compaction, or the compaction is in the write queue. Try again later.
     Waiting,
 }
 
@@ -77,6 +77,9 @@ impl Store {
             let target = state.compactions.front().map_or(state.compacted, |(_, to)| *to);
             // Pins are taken under the same lock, and never below the compacted revision: this bound stays right.
             let bound = self.pins.oldest().map_or(target, |pin| pin.min(target));
+            // A crash must not leave versions deleted whose compaction was still in the write queue.
+            let written_point = self.db.load().write_queue().written_point();
+            let bound = written_point.map_or(bound, |point| point.compacted.min(bound));
             if bound <= self.trimmed.load(Ordering::Acquire) {
                 return Ok(Slice::Waiting);
             }
@@ -93,6 +96,7 @@ impl Store {
             let mut batch = db.batch()?;
             for (key, version) in dead {
                 batch.forget(key, *version);
+                db.value_cache().remove(version.rev);
             }
             db.write(batch)?;
         }

@@ -14,7 +14,7 @@ pub enum Commit {
         op: &'static str,
         success: bool,
     },
-    /// The write to RocksDB.
+    /// The write to RocksDB. For a queued batch, another thread reports it later.
     Begins,
     Ends,
     /// A received snapshot is made durable.

@@ -12,9 +12,10 @@
 //!   together, so what is on disk is always the state after some entry.
 //! - Nobody reads below the compacted revision, and a revision that is being read is pinned: no answer depends on
 //!   how far a compaction has come physically.
+//! - The value cache is keyed by revision, so a read gets the version that the index names, cached or not.
 //! - Apply never waits for a watcher.
 //! - Nobody keeps readers out for longer than a few keys take. Apply adds versions above the published revision, where
-//!   no read looks, and publishes it when their records are written.
+//!   no read looks, and publishes it when their records are written or queued.
 //!
 //! Entry points: [`Store::open`], [`StateMachine::apply`], [`Store::range`] and [`Store::cursor`],
 //! [`Store::catch_up`], [`Ring`], [`Matcher`], [`Store::trim_slice`], [`StateMachine::snapshot`] and
@@ -30,6 +31,7 @@ mod seeded;
 mod apply;
 pub mod auth;
 mod bookkeeping;
+mod cache_fill;
 mod catchup;
 mod cluster;
 mod command;
@@ -64,6 +66,7 @@ mod store;
 pub mod txn;
 mod verify;
 mod view;
+mod write_behind;
 mod writer;
 
 pub use apply::{Reply, Response};
@@ -73,7 +76,7 @@ pub use cluster::{Attributes, ClusterMeta};
 pub use command::{Asker, Command};
 pub use compact::Slice;
 pub use counts::{Commit, Counts};
-pub use db::MemoryDisk;
+pub use db::{MemoryDisk, QueuedWrites, ValueCacheUsage};
 pub use dump::{Dump, Holdings};
 pub use error::Error;
 pub use events::{Event, RevisionEvents, Ring};

@@ -14,6 +14,9 @@ use keelson_proto::etcdserverpb as pb;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+/// The most records in a piece that [`Listing::widen`] has made. Each takes about 50 bytes besides its own.
+const WIDE_PIECE_KEYS_MAX: usize = 256 << 10;
+
 /// The `kvs` of an answer, encoded.
 pub struct Listing {
     cursor: Cursor,
@@ -32,14 +35,25 @@ pub struct Listing {
 pub struct Piece {
     db: Option<Arc<Db>>,
     wanted: Vec<Recorded>,
+    bytes: u64,
 }
 
 impl Piece {
-    /// Appends the records as `kvs` of an answer.
-    pub fn read(&self, out: &mut Vec<u8>) -> Result<(), StorageError> {
+    /// Returns the records as `kvs` of a response.
+    pub fn read(&self) -> Result<Vec<u8>, StorageError> {
         self.db
             .as_ref()
-            .map_or(Ok(()), |db| db.append_listed(&self.wanted, out))
+            .map_or(Ok(Vec::new()), |db| db.read_listed(&self.wanted))
+    }
+
+    /// Returns the length of what [`Piece::read`] returns.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Estimates in how many different places the disk must be read. Each costs reading and unpacking a block.
+    pub fn estimate_seeks(&self) -> usize {
+        self.db.as_ref().map_or(0, |db| db.estimate_seeks(&self.wanted))
     }
 }
 
@@ -181,6 +195,35 @@ impl Listing {
             );
             return Err(StorageError(what).into());
         }
-        Ok(Piece { db, wanted })
+        Ok(Piece { db, wanted, bytes })
+    }
+
+    /// Adds further records to the piece that was looked up last, until it has about so many bytes.
+    pub fn widen(&mut self, piece: &mut Piece, bytes_max: u64) -> Result<(), ReadError> {
+        while self.left > 0 && piece.bytes < bytes_max && piece.wanted.len() < WIDE_PIECE_KEYS_MAX {
+            let more = self.next(bytes_max - piece.bytes)?;
+            let is_same_database = more.db.as_ref().map(Arc::as_ptr) == piece.db.as_ref().map(Arc::as_ptr);
+            if !is_same_database {
+                // A snapshot or a repair has come between. The piece's own database may lack these records.
+                self.put_back(more);
+                break;
+            }
+            piece.bytes += more.bytes;
+            piece.wanted.extend(more.wanted);
+        }
+        Ok(())
+    }
+
+    /// Takes back the piece that was looked up last.
+    fn put_back(&mut self, piece: Piece) {
+        self.left += piece.wanted.len() as u64;
+        self.given -= piece.bytes;
+        self.db = piece.db;
+        self.found = piece.wanted.into_iter().chain(self.found.drain(..)).collect();
+    }
+
+    /// Returns the length of the pieces that are still to come.
+    pub fn bytes_left(&self) -> u64 {
+        self.bytes.saturating_sub(self.given)
     }
 }

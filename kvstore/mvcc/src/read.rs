@@ -4,7 +4,7 @@ use crate::apply::header;
 use crate::compare;
 use crate::db::Db;
 use crate::error::Error;
-use crate::index::{KeyIndex, Weight};
+use crate::index::{Entry, KeyIndex, Weight};
 use crate::keyrange::{End, KeyRange};
 use crate::range::{self, Found};
 use crate::revision::Version;
@@ -135,6 +135,12 @@ impl Cursor {
                 Found::Record(version) => {
                     let record = records.next().flatten().ok_or_else(|| db.missing(version))?;
                     let mut kv = decode_record(record)?;
+                    if seeded!(NewestForOldRevision)
+                        && let (_, Some(newest)) = self.look(|index| index.get(&kv.key).map(Entry::latest))?
+                        && let Some(record) = db.value_cache().get(newest.rev)
+                    {
+                        kv = decode_record(record.into())?;
+                    }
                     if self.keys_only {
                         kv.value = Bytes::new();
                         kv.lease = 0;
@@ -263,18 +269,18 @@ impl Store {
         } else {
             at
         };
-        let version = state
-            .index
-            .get(&request.key)
-            .and_then(|entry| entry.at(at))
-            .filter(|v| !v.tombstone);
+        let entry = state.index.get(&request.key);
+        let version = entry.and_then(|entry| entry.at(at)).filter(|v| !v.tombstone);
+        let is_newest = version == entry.map(Entry::latest);
         let (revision, db) = (state.revision, self.db.load());
         drop(state);
         self.counters.count_range();
-        Ok(match version {
-            None => Some((revision, None)),
-            Some(version) => db.cached_data(version)?.map(|record| (revision, Some(record))),
-        })
+        let record = match version {
+            None => return Ok(Some((revision, None))),
+            Some(version) if is_newest => db.newest_data(version)?,
+            Some(version) => db.data(version)?,
+        };
+        Ok(record.map(|record| (revision, Some(record))))
     }
 
     /// A whole read at once. For large ranges, take a [`Cursor`] and give way between its slices.

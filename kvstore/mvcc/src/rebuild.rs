@@ -245,6 +245,10 @@ impl Rebuild {
         if !self.needed().is_empty() {
             return Err(StorageError("records are still missing".to_owned()).into());
         }
+        // The rebuilt files would hold entries that the log may still lack.
+        if !self.damaged.write_queue().is_empty() {
+            return Err(StorageError("writes are still queued".to_owned()).into());
+        }
         let mut batch = self.staged.db().batch()?;
         state
             .holdings()
@@ -256,8 +260,11 @@ impl Rebuild {
             .staged
             .commit(&store.home, &self.damaged)
             .map_err(RebuildError::Fatal)?;
-        let _state = RwLockUpgradableReadGuard::upgrade(state);
-        store.db.swap(rebuilt).retire();
+        let state = RwLockUpgradableReadGuard::upgrade(state);
+        let replaced = store.replace_database(rebuilt);
+        drop(state);
+        // A reader may keep the replaced database open for long.
+        replaced.value_cache().set_limit_bytes(0);
         Ok(())
     }
 

@@ -47,7 +47,7 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// Highest index whose effects are on disk: the log may be purged up to it and no further.
     fn durable_index(&self) -> Result<u64, StorageError>;
-    /// Makes everything applied so far durable, atomically.
+    /// Makes everything applied so far durable, atomically, except what waits in the write queue of its store.
     fn flush(&self) -> Result<(), StorageError>;
 
     /// The whole state as it is at one applied index, to be sent to another member. It stands still while it is read,

@@ -29,11 +29,14 @@ use std::sync::{Arc, OnceLock, Weak};
 pub const FIRST_REVISION: i64 = 1;
 /// Block cache when nothing else is said, bytes.
 pub const CACHE_BYTES_DEFAULT: usize = 8 << 20;
+/// The value cache of a store in memory. It holds only some small records, so that simulations meet hits and evictions.
+const SIMULATED_VALUE_CACHE_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Debug)]
 pub struct Options {
     pub path: PathBuf,
-    /// RocksDB's block cache, bytes. Single records take up to half as much again.
+    /// The size of RocksDB's block cache, in bytes. The value cache gets half as much again, until
+    /// [`Store::set_value_cache_bytes`] is called.
     pub cache_bytes: usize,
 }
 
@@ -144,10 +147,12 @@ pub struct Store {
     pub(crate) lease_observer: OnceLock<Box<dyn Fn(LeaseChange) + Send + Sync>>,
     pub(crate) counters: Counters,
     pub(crate) applies_long: AtomicBool,
+    pub(crate) queues_writes: AtomicBool,
     /// The applied index at the last flush that was asked for.
     pub(crate) flushed_index: AtomicU64,
     pub(crate) commit_observer: OnceLock<Box<dyn Fn(Commit) + Send + Sync>>,
     pub(crate) auth_observer: OnceLock<Box<dyn Fn(AuthChange) + Send + Sync>>,
+    pub(crate) replacement_observer: OnceLock<Box<dyn Fn() + Send + Sync>>,
     revision: AtomicI64,
     compacted: AtomicI64,
     auth_enabled: AtomicBool,
@@ -167,6 +172,10 @@ impl Store {
     /// Opens the store. `loaded` is what [`State::load`] has returned for the same files, if it has run.
     pub(crate) fn open_at(home: Home, loaded: Option<(State, i64)>) -> Result<Arc<Store>, StorageError> {
         let db = home.open()?;
+        db.value_cache().set_limit_bytes(match &home {
+            Home::Folder(folder) => folder.cache_bytes() / 2,
+            Home::Memory(_) => SIMULATED_VALUE_CACHE_BYTES,
+        });
         if db.meta(meta::FORMAT)?.is_none() && db.meta(meta::APPLIED)?.is_none() {
             let mut batch = db.batch()?;
             batch.set_meta(meta::FORMAT, &meta::FORMAT_NOW);
@@ -183,9 +192,11 @@ impl Store {
             lease_observer: OnceLock::new(),
             counters: Counters::default(),
             applies_long: AtomicBool::new(false),
+            queues_writes: AtomicBool::new(false),
             flushed_index: AtomicU64::new(state.applied.index),
             commit_observer: OnceLock::new(),
             auth_observer: OnceLock::new(),
+            replacement_observer: OnceLock::new(),
             revision: AtomicI64::new(state.revision),
             compacted: AtomicI64::new(state.compacted),
             auth_enabled: AtomicBool::new(state.auth.is_enabled()),

@@ -1,7 +1,7 @@
 //! Executes changes: one batch of log entries, written to RocksDB in one piece.
 
 use crate::counts::Commit;
-use crate::db::{Batch, Db, KeyMeta};
+use crate::db::{Batch, Db, KeyMeta, WrittenPoint};
 use crate::events::{Event, RevisionEvents};
 use crate::index::NewVersion;
 use crate::keyrange::{End, KeyRange};
@@ -17,6 +17,7 @@ use keelson_proto::mvccpb::KeyValue;
 use parking_lot::RwLockUpgradableReadGuard;
 use prost::Message;
 use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
 
 /// Unpublished keys that readers correct a count by. With more they walk the range.
 const UNPUBLISHED_MAX: usize = 2048;
@@ -28,6 +29,8 @@ pub struct Writer<'a> {
     pub db: &'a Db,
     pub state: Applying<'a>,
     pub batch: Batch<'a>,
+    /// The state before the batch.
+    before: WrittenPoint,
     /// Where each record is encoded.
     record: Vec<u8>,
     /// Finished revisions of the batch.
@@ -55,6 +58,10 @@ impl<'a> Writer<'a> {
         Ok(Writer {
             db,
             applied: state.applied.clone(),
+            before: WrittenPoint {
+                applied_index: state.applied.index,
+                compacted: state.compacted,
+            },
             state,
             batch: db.batch()?,
             record: Vec::new(),
@@ -159,6 +166,10 @@ impl<'a> Writer<'a> {
         };
 
         self.record(Version { rev, tombstone: false }, kv, previous);
+        if let Some(replaced) = changed.previous {
+            self.db.value_cache().mark_replaced(replaced.rev);
+        }
+        self.db.value_cache().insert(rev, &self.record);
     }
 
     /// True: there was such a key.
@@ -169,10 +180,12 @@ impl<'a> Writer<'a> {
             state.leases.detach(&key);
             state.index.tombstone(&key, rev)
         });
-        let previous = match deleted {
-            None => return false,
-            Some(latest) if latest.rev.main == rev.main => self.before(&key, rev.main),
-            earlier => earlier,
+        let Some(deleted) = deleted else { return false };
+        self.db.value_cache().mark_replaced(deleted.rev);
+        let previous = if deleted.rev.main == rev.main {
+            self.before(&key, rev.main)
+        } else {
+            Some(deleted)
         };
         let kv = KeyValue {
             key,
@@ -232,7 +245,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// Writes the batch while readers go on, and then shows it to them.
+    /// Writes or queues the batch while readers go on, and then shows it to them.
     pub fn commit(mut self, store: &Store) -> Result<(), StorageError> {
         let revision = self.finished_revision();
         self.batch.set_meta(meta::APPLIED, &meta::encode_applied(&self.applied));
@@ -244,11 +257,17 @@ impl<'a> Writer<'a> {
             };
             self.batch.set_meta(meta::REVISION, &stored.to_le_bytes());
         }
-        store.tell(Commit::Begins);
-        self.db.write(self.batch)?;
-        store.tell(Commit::Ends);
         store.counters.count_applied(&self.finished);
-        let events = self.finished.into_iter().map(RevisionEvents::weighed).collect();
+        let events: Vec<_> = self.finished.into_iter().map(RevisionEvents::weighed).collect();
+        let queue = self.db.write_queue();
+        if store.queues_writes.load(Ordering::Acquire) || !queue.is_empty() {
+            let revisions = events.iter().map(|(_, revision)| revision.clone());
+            queue.push(self.batch.into_owned(), self.before, self.applied.index, revisions);
+        } else {
+            store.tell(Commit::Begins);
+            self.db.write(self.batch)?;
+            store.tell(Commit::Ends);
+        }
         if seeded!(ReadSeesUnpublished) {
             std::thread::sleep(std::time::Duration::from_millis(1));
         }

@@ -110,12 +110,19 @@ impl Batch {
         self.entries.last().map(|entry| entry.index)
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
     /// Applies and answers all entries, or as many as are `brief`. Returns their number.
     fn apply(&mut self, parts: &Parts, brief: bool) -> Result<usize, StorageError> {
         if self.entries.is_empty() {
             return Ok(0);
         }
         let replies = parts.machine.apply(&self.entries, brief)?;
+        if let Some(state_writer) = &parts.state_writer {
+            state_writer.after_apply();
+        }
         let count = replies.len();
         let Some(applied @ [.., last]) = self.entries.get(..count) else {
             return Ok(0);

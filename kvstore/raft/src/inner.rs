@@ -18,6 +18,7 @@ use crate::{
     runtime::{self, Instant},
     scribe::Demand,
     snapshot, start,
+    state_writer::{self, StateWriter},
     types::{Reply, Types, entry_from_wal, entry_id},
     waiters::Waiters,
     watcher::{Published, Watcher, from_fatal, stopped, watch_members},
@@ -262,6 +263,12 @@ impl Inner {
         start::raise_term(&wal, &options, &applied).await?;
 
         let waiters = Arc::new(Waiters::new(options.node_id));
+        let state_writer = machine
+            .store()
+            .map(|store| StateWriter::new(store, wal.clone(), published.clone(), options.applies_apart));
+        if let Some(state_writer) = &state_writer {
+            stop.spawn(state_writer.clone().run());
+        }
         let parts = Parts {
             node_id: options.node_id,
             wal: wal.clone(),
@@ -273,6 +280,7 @@ impl Inner {
             flush_entries: options.flush_entries,
             published: published.clone(),
             applies_apart: options.applies_apart,
+            state_writer,
         };
         let demand = Arc::<Demand>::default();
         let raft = start::build(&options, &wal, context.clone(), parts, demand.clone(), is_recovering)
@@ -550,8 +558,14 @@ impl Inner {
         }
         self.close_core().await?;
         let machine = self.machine.clone();
-        let flushed = runtime::spawn_blocking(move || machine.flush()).await;
-        match flushed {
+        let wal = self.wal.clone();
+        let flushing = runtime::spawn_blocking(move || {
+            if let Some(store) = machine.store() {
+                state_writer::write_after_close(&store, &wal)?;
+            }
+            machine.flush()
+        });
+        match flushing.await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(e)) => Err(Error::Fatal(e.to_string())),
             Err(e) => Err(Error::Fatal(format!("flush at the end: {e}"))),

@@ -60,6 +60,7 @@ mod silence;
 mod snapshot;
 mod stall;
 mod start;
+mod state_writer;
 mod stats;
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@ use crate::{
     log_store::durable,
     marker::Marker,
     runtime,
+    state_writer::StateWriter,
     types::{LogId, Reply, StoredMembership, Types, decode_membership, entry_id, from_entry_id},
     waiters::Waiters,
     watcher::Published,
@@ -152,6 +153,8 @@ pub(crate) struct Parts {
     pub flush_entries: u64,
     pub published: Arc<Published>,
     pub applies_apart: bool,
+    /// It is `None` for a machine without a store, which cannot queue its writes.
+    pub state_writer: Option<Arc<StateWriter>>,
 }
 
 impl Parts {
@@ -233,6 +236,15 @@ impl MachineAdapter {
         Ok(())
     }
 
+    /// Returns when all entries that were given are applied, and in the machine's database.
+    async fn apply_and_write_all(&mut self) -> io::Result<()> {
+        self.applier.drain().await?;
+        match &self.parts.state_writer {
+            Some(state_writer) => state_writer.write_all().await,
+            None => Ok(()),
+        }
+    }
+
     /// Opens the state as it is now, for a follower that the log does not reach.
     async fn open_snapshot(&self) -> io::Result<(SnapshotMetaOf<Types>, Content)> {
         let machine = self.parts.machine.clone();
@@ -273,7 +285,9 @@ impl RaftStateMachine<Types> for MachineAdapter {
             let Some(last) = batch.last() else { continue };
             // openraft applies what a quorum has, though this member's own disk may not have it yet. The machine flushes
             // when it likes, and after a crash its state would be ahead of the log.
-            if !self.parts.wal.is_durable(last) {
+            if let Some(state_writer) = &self.parts.state_writer {
+                state_writer.before_apply(last, batch.len()).await?;
+            } else if !self.parts.wal.is_durable(last) {
                 durable(|done| self.parts.wal.barrier(done)).await?;
             }
             self.applier.take(batch).await?;
@@ -283,7 +297,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         // The next apply reports a failure.
-        drop(self.applier.drain().await);
+        drop(self.apply_and_write_all().await);
         SnapshotBuilder {
             machine: self.parts.machine.clone(),
             state: self.parts.machine.applied_state(),
@@ -293,7 +307,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, data: SnapshotData) -> Result<(), io::Error> {
-        self.applier.drain().await?;
+        self.apply_and_write_all().await?;
         let Content::Received(writer) = data.0 else {
             return Err(other("a snapshot without content"));
         };
@@ -325,7 +339,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
         if !self.parts.progress.running.load(Ordering::Acquire) {
             return Ok(self.snapshot.lock().clone().map(named));
         }
-        self.applier.drain().await?;
+        self.apply_and_write_all().await?;
         let (meta, content) = self.open_snapshot().await?;
         Ok(Some(with(meta, content)))
     }

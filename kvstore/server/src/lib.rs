@@ -22,6 +22,7 @@ mod ask;
 mod auth;
 mod auto_compact;
 mod bootstrap;
+mod cache_filler;
 mod check;
 mod cluster;
 mod core;
@@ -46,6 +47,7 @@ pub mod membership;
 mod metrics;
 mod options;
 mod peer;
+mod piece_reader;
 mod pieces;
 mod quota;
 mod range;
@@ -72,7 +74,7 @@ pub use server::{Ended, Server};
 
 pub use options::{
     AuthOptions, AutoCompaction, Bootstrap, CallerCheck, ClientListener, CorruptionChecks, HttpOptions, Limits,
-    ListenAddr, Options, Peers, RaftTimes, Serves, TokenKind,
+    ListenAddr, Options, Peers, RaftTimes, Serves, TokenKind, Tuning,
 };
 
 #[derive(Debug, thiserror::Error)]

@@ -228,6 +228,16 @@ impl Default for RaftTimes {
     }
 }
 
+/// The settings that trade threads and memory for speed. They change no response.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Tuning {
+    /// The number of threads that serve clients, as for [`crate::Server::start_with_threads`].
+    pub serving_threads: usize,
+    /// The memory that the newest values may take. `None` means half of [`Options::cache_bytes`].
+    pub value_cache_bytes: Option<usize>,
+}
+
 /// How a member is started. [`Options::new`] is one alone, without a port, with etcd's defaults.
 #[derive(Clone)]
 pub struct Options {
@@ -235,7 +245,7 @@ pub struct Options {
     pub data_dir: PathBuf,
     /// Where the log lives; beside the state when `None`.
     pub wal_dir: Option<PathBuf>,
-    /// RocksDB block cache, bytes; 0 means the default of 8 MiB.
+    /// RocksDB block cache, bytes; 0 means the default of 8 MiB. [`Tuning`] has the size of the value cache.
     pub cache_bytes: usize,
     pub clients: Vec<ClientListener>,
     pub http: HttpOptions,

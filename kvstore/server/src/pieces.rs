@@ -1,27 +1,20 @@
-//! A large answer to a Range: one message of known length, made piece by piece as its client takes it. No more of it
-//! than ten pieces is in memory at any time.
+//! A large response to a Range: one message of known length, made piece by piece as its client takes it.
 
 use crate::core::Core;
-use crate::status;
-use crate::threads::{SHORT_BYTES_MAX, aside};
+use crate::piece_reader::PieceReader;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use keelson_mvcc::{Asker, Listing, Piece, ReadError};
+use keelson_mvcc::{Asker, Listing};
 use keelson_proto::etcdserverpb as pb;
-use keelson_raft::runtime::{self, JoinHandle};
 use prost::Message;
-use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// Answers with at least so many bytes of keys and values are made in pieces.
 pub const IN_PIECES_BYTES_MIN: u64 = 16 << 10;
-/// About how long a piece is, bytes.
-const PIECE_BYTES: u64 = 1 << 20;
-/// Pieces of a long answer that other threads read at once. None of them waits for a client.
-const PIECES_AHEAD: usize = 8;
+/// The most that is passed to a connection at once. It gives up its turn between such parts.
+const SENT_BYTES_MAX: usize = 2 << 20;
 /// grpc-go sends no longer message, and no client takes one.
 const MESSAGE_BYTES_MAX: u64 = i32::MAX as u64;
 
@@ -39,14 +32,15 @@ pub struct RangePieces {
     /// Who reads: the last piece says that this was allowed all along.
     asker: Asker,
     request: pb::RangeRequest,
-    listing: Listing,
+    reader: PieceReader,
+    /// Records that were read, and not yet passed on.
+    unsent: Bytes,
     /// Fields before and after the `kvs`.
     head: Bytes,
     tail: Bytes,
     keys: u64,
-    /// Time that reading has taken, without what the client takes.
-    took: Duration,
-    ahead: VecDeque<JoinHandle<Result<Read, Status>>>,
+    count: i64,
+    records_bytes: u64,
 }
 
 impl RangePieces {
@@ -72,9 +66,10 @@ impl RangePieces {
             head: head.encode_to_vec().into(),
             tail: tail.encode_to_vec().into(),
             keys: listing.keys_left(),
-            listing,
-            took: Duration::ZERO,
-            ahead: VecDeque::new(),
+            count: listing.count(),
+            records_bytes: listing.bytes(),
+            reader: PieceReader::new(listing),
+            unsent: Bytes::new(),
         };
         let bytes = pieces.bytes();
         if bytes > MESSAGE_BYTES_MAX {
@@ -87,12 +82,12 @@ impl RangePieces {
 
     /// Of the whole message.
     pub fn bytes(&self) -> u64 {
-        self.head.len() as u64 + self.listing.bytes() + self.tail.len() as u64
+        self.head.len() as u64 + self.records_bytes + self.tail.len() as u64
     }
 
     /// Keys in the whole range.
     pub fn count(&self) -> i64 {
-        self.listing.count()
+        self.count
     }
 
     /// The pieces in order. A failure ends them: then the message stays incomplete, and no client takes it for an answer.
@@ -109,56 +104,23 @@ impl RangePieces {
     }
 
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        let read = if self.bytes() > SHORT_BYTES_MAX as u64 {
-            while self.ahead.len() < PIECES_AHEAD
-                && let Some(piece) = self.look_up().await?
-            {
-                self.ahead.push_back(runtime::spawn(aside(move || read(&piece))));
-            }
-            let Some(oldest) = self.ahead.pop_front() else {
+        if self.unsent.is_empty() {
+            // An empty rest would still keep its window from being used again.
+            self.unsent = Bytes::new();
+            let Some(records) = self.reader.next().await? else {
                 return Ok(None);
             };
-            oldest.await.map_err(|_| status::stopped())??
-        } else {
-            if (1..self.keys).contains(&self.listing.keys_left()) {
-                runtime::idle().await;
-            }
-            let Some(piece) = self.look_up().await? else {
-                return Ok(None);
-            };
-            read(&piece)
-        };
-        let (piece, took) = read.map_err(status::read)?;
-        self.took += took;
-        Ok(Some(piece))
-    }
-
-    /// The next piece that has records.
-    async fn look_up(&mut self) -> Result<Option<Piece>, Status> {
-        while let left @ 1.. = self.listing.keys_left() {
-            let piece = self.listing.next(PIECE_BYTES).map_err(status::read)?;
-            if self.listing.keys_left() < left {
-                return Ok(Some(piece));
-            }
-            runtime::idle().await;
+            self.unsent = records;
         }
-        Ok(None)
+        Ok(Some(self.unsent.split_to(self.unsent.len().min(SENT_BYTES_MAX))))
     }
 
     fn finish(self) -> Result<Bytes, Status> {
         self.core.still_allowed(&self.asker)?;
+        let took = self.reader.reading_time();
         self.core
             .slow
-            .tell_range(self.took, &self.request, self.keys as usize, || self.bytes() as usize);
+            .tell_range(took, &self.request, self.keys as usize, || self.bytes() as usize);
         Ok(self.tail)
     }
-}
-
-/// A piece, and how long it took to read.
-type Read = Result<(Bytes, Duration), ReadError>;
-
-fn read(piece: &Piece) -> Read {
-    let (begun, mut out) = (Instant::now(), Vec::new());
-    piece.read(&mut out)?;
-    Ok((out.into(), begun.elapsed()))
 }

@@ -20,8 +20,8 @@ use crate::slow::{SlowApplies, WatchedStore};
 use crate::threads::Threads;
 use crate::watch::Hub;
 use crate::{
-    AutoCompaction, Error, Options, Peers, Serves, auto_compact, bootstrap, corrupt, damage, data_directory, http,
-    listener, peer, trim,
+    AutoCompaction, Error, Options, Peers, Serves, Tuning, auto_compact, bootstrap, cache_filler, corrupt, damage,
+    data_directory, http, listener, peer, trim,
 };
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -100,18 +100,27 @@ impl Server {
     ///
     /// With 1, everything brief runs on the caller's runtime. With more, Raft and apply have a thread each as well. 0 takes
     /// the number from `KEELSON_DATASTORE_THREADS`; without that it is 1 on up to two cores, and one for each core above.
-    #[inline(never)]
     pub fn start_with_threads(options: Options, serving: usize) -> BoxFuture<'static, Result<Server, Error>> {
+        let tuning = Tuning {
+            serving_threads: serving,
+            ..Tuning::default()
+        };
+        Self::start_with_tuning(options, tuning)
+    }
+
+    /// As [`Server::start`], with the given threads and value cache.
+    #[inline(never)]
+    pub fn start_with_tuning(options: Options, tuning: Tuning) -> BoxFuture<'static, Result<Server, Error>> {
         Box::pin(async move {
-            let threads = Threads::new(serving)?;
+            let threads = Threads::new(tuning.serving_threads)?;
             let unless_started = threads.end.clone().drop_guard();
-            Self::open(options, threads)
+            Self::open(options, tuning, threads)
                 .await
                 .inspect(|_| drop(unless_started.disarm()))
         })
     }
 
-    async fn open(options: Options, threads: Threads) -> Result<Server, Error> {
+    async fn open(options: Options, tuning: Tuning, threads: Threads) -> Result<Server, Error> {
         make_private_dir(&options.data_dir)?;
         let (mut identity, is_new) = bootstrap::identity(&options).await?;
         // Taken first, so that a port in use is told before anything is opened.
@@ -132,6 +141,9 @@ impl Server {
         let opening = runtime::spawn_blocking(move || (data_directory::open(&options, &mut raft), options, raft));
         let (opened, options, mut raft) = opening.await.map_err(|e| start_error("open the data directory", e))?;
         let (log, store) = opened?;
+        if let Some(bytes) = tuning.value_cache_bytes {
+            store.set_value_cache_bytes(bytes);
+        }
         let weak_store = Arc::downgrade(&store);
         raft.was_removed = Some(Arc::new(move |id| {
             weak_store.upgrade().is_some_and(|store| store.was_removed(id))
@@ -214,6 +226,8 @@ impl Server {
             return Err(error);
         }
         server.tasks.spawn(scrubbing);
+        let filling = cache_filler::run(server.core.clone(), server.stop.clone());
+        server.tasks.spawn(filling.boxed());
         Ok(server)
     }
 

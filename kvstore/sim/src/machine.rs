@@ -120,6 +120,9 @@ impl StateMachine for Machine {
         } else {
             self.store.apply(entries)?
         };
+        if self.bug == Bug::StateAheadOfLog {
+            self.store.write_queued(u64::MAX)?;
+        }
         let mut history = self.history.lock();
         for (entry, response) in entries.iter().zip(&responses) {
             let is_unreadable = *response == Err(keelson_mvcc::Error::Storage) && self.store.damage().is_some();

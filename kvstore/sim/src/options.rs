@@ -28,6 +28,8 @@ pub enum Bug {
     RepairForgetsVote,
     /// A leader does not notice that its disk has stalled.
     StalledLeaderStays,
+    /// Queued batches are written to the state at once, whether or not the log has synced their entries.
+    StateAheadOfLog,
 }
 
 #[derive(Clone, Debug)]

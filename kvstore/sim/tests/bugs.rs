@@ -147,3 +147,8 @@ fn an_end_mark_before_the_sync_is_found() {
 fn a_stalled_leader_that_stays_is_found() {
     check_with_damage(Bug::StalledLeaderStays, &["has stalled (all: false)"]);
 }
+
+#[test]
+fn a_state_that_passes_its_log_is_found() {
+    check(Bug::StateAheadOfLog, 3, 200, &["the state has applied up to"]);
+}

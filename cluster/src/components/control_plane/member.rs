@@ -52,7 +52,8 @@ pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Resu
         let checked = tokio::task::spawn_blocking(move || store::check(&layout)).await;
         supervisor.local_step(NAME, checked.context(|| "check the datastore")?)?;
     }
-    let server = match Server::start(options).await {
+    let tuning = crate::operations::options::datastore::tuning(&ctx.state)?;
+    let server = match Server::start_with_tuning(options, tuning).await {
         Err(Error::Removed(_)) => return Err(removed(ctx)),
         started => supervisor.local_step(NAME, started.map_err(|error| cannot_start(ctx, &error)))?,
     };

@@ -4,12 +4,15 @@ use crate::state::State;
 use crate::state::config::etcd_args::EtcdArgs;
 use crate::state::data::Disk;
 use crate::state::layout::Layout;
-use keelson_kvstore::Options;
+use keelson_kvstore::{Options, Tuning};
 use keelson_stdx::failure::{Failure, Result};
 use std::time::Duration;
 
 /// The size of RocksDB's block cache. It is small, because the API server's watch caches sit above it.
 const STORE_CACHE_BYTES: usize = 8 << 20;
+
+/// The default size of the value cache. It is small for the same reason, and holds what is read again and again.
+const VALUE_CACHE_BYTES: usize = 1 << 20;
 
 /// The heartbeat interval, which is twice etcd's. It also limits the response that confirms a read, and the node is
 /// busy with more than its datastore.
@@ -55,4 +58,11 @@ pub fn options(layout: &Layout, state: &State) -> Result<Options> {
         .map_or(limits.request_bytes, |bytes| bytes as usize);
     limits.txn_ops = tuning.max_txn_ops.map_or(limits.txn_ops, usize::from);
     Ok(options)
+}
+
+/// Returns the size of the member's value cache, with the default threads.
+pub fn tuning(state: &State) -> Result<Tuning> {
+    let mut tuning = Tuning::default();
+    tuning.value_cache_bytes = Some(EtcdArgs::new(state)?.value_cache_bytes.unwrap_or(VALUE_CACHE_BYTES));
+    Ok(tuning)
 }

@@ -17,6 +17,8 @@ pub struct EtcdArgs {
     pub max_request_bytes: Option<u32>,
     #[arg(long, value_parser = clap::value_parser!(u16).range(128..))]
     pub max_txn_ops: Option<u16>,
+    #[arg(long)]
+    pub value_cache_bytes: Option<usize>,
     #[arg(long, hide = true)]
     listen_metrics_urls: Option<String>,
     #[arg(long, hide = true)]

@@ -165,6 +165,7 @@ fn settings_that_do_not_fit_together() {
             "--listen-client-http-urls http://foo:1",
             "expected IP in URL for binding",
         ),
+        ("--value-cache-bytes=-2", "--value-cache-bytes must be a size"),
         ("--listen-metrics-urls http://foo:1", "expected IP in URL for binding"),
         (
             "--listen-client-urls http://127.0.0.1:1",

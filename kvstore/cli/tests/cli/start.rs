@@ -268,12 +268,6 @@ fn waiting_for_a_cluster_is_ended_by_a_signal() {
 #[test]
 #[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_cut_log_is_refused_until_the_loss_is_accepted() {
-    let restart = |mut member: Member, args: &[&str]| {
-        let directory = std::mem::replace(&mut member.dir, tempfile::tempdir().unwrap());
-        drop(member);
-        std::fs::remove_file(directory.path().join("log")).unwrap();
-        Member::start_in(directory, "http", args)
-    };
     let mut member = Member::plain(&[]);
     member.ctl(&["put", "kept", "1"]);
     member.ctl(&["put", "lost", "2"]);
@@ -292,4 +286,42 @@ fn a_cut_log_is_refused_until_the_loss_is_accepted() {
     let member = restart(member, &["--accept-log-loss"]).ready();
     let member = restart(member, &[]).ready();
     assert_eq!(member.ctl(&["get", "", "--prefix"]), "kept\n1\n");
+}
+
+/// Kills a member, and starts another on its directory.
+fn restart(mut member: Member, args: &[&str]) -> Member {
+    let directory = std::mem::replace(&mut member.dir, tempfile::tempdir().unwrap());
+    drop(member);
+    std::fs::remove_file(directory.path().join("log")).unwrap();
+    Member::start_in(directory, "http", args)
+}
+
+fn value_cache_metric(member: &Member, name: &str) -> f64 {
+    use std::io::{Read, Write};
+    let mut socket = std::net::TcpStream::connect(member.client.trim_start_matches("http://")).unwrap();
+    socket.write_all(b"GET /metrics HTTP/1.0\r\nHost: h\r\n\r\n").unwrap();
+    let mut page = String::new();
+    socket.read_to_string(&mut page).unwrap();
+    let prefix = format!("keelson_datastore_value_cache_{name} ");
+    let value = page.lines().find_map(|line| line.strip_prefix(&prefix));
+    value.unwrap().parse().unwrap()
+}
+
+#[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
+fn the_value_cache_has_the_size_of_its_flag_and_is_filled_after_a_start() {
+    let mut member = Member::plain(&["--value-cache-bytes=0"]);
+    member.ctl(&["put", "key", "value"]);
+    assert_eq!(value_cache_metric(&member, "limit_bytes"), 0.0);
+    assert_eq!(value_cache_metric(&member, "records"), 0.0);
+    // A clean stop flushes, so that no replay of the log fills the cache.
+    member.kill(Signal::TERM);
+    member.end();
+    let member = restart(member, &[]).ready();
+    assert!(value_cache_metric(&member, "limit_bytes") > f64::from(32 << 20));
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while value_cache_metric(&member, "records") == 0.0 {
+        assert!(std::time::Instant::now() < deadline, "the cache stays empty");
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
 }

@@ -131,6 +131,11 @@ impl Folder {
         }
     }
 
+    /// Returns the size of the block cache with which its states are opened.
+    pub fn cache_bytes(&self) -> usize {
+        self.cache_bytes
+    }
+
     pub fn open(&self) -> Result<Rocks, StorageError> {
         let mut found = siblings(&self.path)?;
         if let Some((_, newest)) = found.installed.pop() {
@@ -287,7 +292,7 @@ mod tests {
     fn write(db: &Rocks, value: &[u8]) {
         let mut batch = db.batch().unwrap();
         batch.put(Cf::Meta, b"who", value);
-        db.write(batch).unwrap();
+        db.write(batch.rows).unwrap();
         db.flush().unwrap();
     }
 

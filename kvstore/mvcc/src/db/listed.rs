@@ -23,6 +23,20 @@ pub fn append(record: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(record);
 }
 
+/// Writes a record with its prefix over `target`, which has their length if the record has the promised one.
+pub fn write(wanted: &Recorded, record: &[u8], target: &mut [u8]) -> Result<(), StorageError> {
+    check(wanted, record)?;
+    let (prefix, prefix_bytes) = prefix(wanted.bytes);
+    match (prefix.get(..prefix_bytes), target.split_at_mut_checked(prefix_bytes)) {
+        (Some(prefix), Some((before, rest))) if rest.len() == record.len() => {
+            before.copy_from_slice(prefix);
+            rest.copy_from_slice(record);
+            Ok(())
+        }
+        _ => Err(StorageError("a record has no place in its response".to_owned())),
+    }
+}
+
 /// An answer was promised with the lengths that the index knows.
 pub fn check(wanted: &Recorded, record: &[u8]) -> Result<(), StorageError> {
     if record.len() == wanted.bytes as usize {

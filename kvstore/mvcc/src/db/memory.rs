@@ -3,8 +3,8 @@
 //! It has RocksDB's contract and none of its threads: nothing is durable until a flush, a flush is atomic, and a store
 //! that is opened again stands at the last one. The same calls in the same order give the same rows.
 
-use super::Cf;
 use super::damage::DamageRecord;
+use super::{Cf, ValueCache, WriteQueue};
 use crate::state_machine::StorageError;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -101,6 +101,8 @@ impl MemoryDisk {
             owner: Mutex::new(persisted.owner),
             spoiled: persisted.spoiled.clone(),
             damage: DamageRecord::default(),
+            value_cache: ValueCache::default(),
+            write_queue: WriteQueue::default(),
             disk: self.clone(),
         }
     }
@@ -115,6 +117,8 @@ impl MemoryDisk {
             live: RwLock::default(),
             spoiled: SpoiledRows::default(),
             damage: DamageRecord::default(),
+            value_cache: ValueCache::default(),
+            write_queue: WriteQueue::default(),
             owner: Mutex::new(0),
             disk: self.clone(),
         }
@@ -142,6 +146,8 @@ pub struct Memory {
     live: RwLock<Tables>,
     spoiled: SpoiledRows,
     pub(super) damage: DamageRecord,
+    pub(super) value_cache: ValueCache,
+    pub(super) write_queue: WriteQueue,
     owner: Mutex<u64>,
     disk: MemoryDisk,
 }
@@ -214,6 +220,8 @@ impl Memory {
             live: RwLock::new(self.live.read().clone()),
             spoiled: self.spoiled.clone(),
             damage: self.damage.clone(),
+            value_cache: ValueCache::default(),
+            write_queue: WriteQueue::default(),
             owner: Mutex::new(0),
             disk: self.disk.clone(),
         }

@@ -8,7 +8,7 @@
 //! one, which [`Staged::commit`] puts in its place: after a crash the place holds the one or the other, never a mixture.
 
 mod background_errors;
-mod cache;
+mod bulk_read;
 mod damage;
 mod folder;
 mod listed;
@@ -17,13 +17,16 @@ mod rocks;
 mod rocks_read;
 mod rows;
 mod scrub;
+mod value_cache;
+mod write_queue;
 
 pub use damage::is_damage;
 pub use folder::Folder;
 pub use memory::MemoryDisk;
 pub use rows::{KeyMeta, split_version_key};
+pub use value_cache::{ValueCache, ValueCacheUsage, cached_bytes};
+pub use write_queue::{QueuedWrites, WriteQueue, WrittenPoint};
 
-use crate::index::Recorded;
 use crate::read::missing;
 use crate::revision::{Rev, Version};
 use crate::state_machine::StorageError;
@@ -66,16 +69,42 @@ pub enum Db {
 }
 
 impl Db {
-    /// The record at a version; `None` if a compaction took it.
-    pub fn data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
-        self.get(Cf::Data, &version.data_key())
+    pub fn value_cache(&self) -> &ValueCache {
+        match self {
+            Db::Rocks(db) => &db.value_cache,
+            Db::Memory(db) => &db.value_cache,
+        }
     }
 
-    /// The same, for a record that is likely to be asked for again.
-    pub fn cached_data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
+    pub fn write_queue(&self) -> &WriteQueue {
         match self {
-            Db::Rocks(db) => db.records.get(version, || self.data(version)),
-            Db::Memory(_) => self.data(version),
+            Db::Rocks(db) => &db.write_queue,
+            Db::Memory(db) => &db.write_queue,
+        }
+    }
+
+    /// The record at a version; `None` if a compaction took it.
+    pub fn data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
+        match self.value_cache().get(version.rev) {
+            Some(record) => Ok(Some(record.into())),
+            None => self.uncached_data(version),
+        }
+    }
+
+    /// Returns the record of a key's newest version, and adds it to the value cache if it is not there.
+    pub fn newest_data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
+        let cache = self.value_cache();
+        if let Some(record) = cache.get(version.rev) {
+            return Ok(Some(record.into()));
+        }
+        let record = self.uncached_data(version)?;
+        Ok(record.inspect(|record| cache.insert(version.rev, record)))
+    }
+
+    fn uncached_data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
+        match self.write_queue().record(version.rev) {
+            None => self.get(Cf::Data, &version.data_key()),
+            queued => Ok(queued),
         }
     }
 
@@ -86,29 +115,26 @@ impl Db {
         }
     }
 
-    /// Many records at once, in the order asked for; sorted versions share blocks.
+    /// Many records at once, in the order asked for. Those that share a block are read together.
     pub fn data_many(&self, versions: &[Version]) -> Result<Vec<Option<Bytes>>, StorageError> {
-        match (self, versions) {
-            (_, [version]) => Ok(vec![self.data(*version)?]),
-            (Db::Rocks(db), _) => db.data_many(versions),
-            (Db::Memory(db), _) => versions.iter().map(|v| db.get(Cf::Data, &v.data_key())).collect(),
+        if let [version] = versions {
+            return Ok(vec![self.data(*version)?]);
         }
-    }
-
-    /// Appends the records of versions in the order asked for, each as one of the `kvs` of an answer.
-    pub fn append_listed(&self, wanted: &[Recorded], out: &mut Vec<u8>) -> Result<(), StorageError> {
-        match self {
-            Db::Rocks(db) => rocks_read::append_listed(db, wanted, out),
-            Db::Memory(db) => {
-                for recorded in wanted {
-                    let record = db.get(Cf::Data, &recorded.version.data_key())?;
-                    let record = record.ok_or_else(|| missing(recorded.version))?;
-                    listed::check(recorded, &record)?;
-                    listed::append(&record, out);
-                }
-                Ok(())
+        let cached = |version: &Version| self.value_cache().peek(version.rev, Bytes::copy_from_slice);
+        let mut records: Vec<_> = versions.iter().map(cached).collect();
+        let mut uncached: Vec<_> = versions
+            .iter()
+            .zip(&mut records)
+            .filter(|(_, record)| record.is_none())
+            .collect();
+        if !uncached.is_empty() {
+            uncached.sort_unstable_by_key(|(version, _)| version.rev);
+            let mut reader = self.record_reader()?;
+            for (version, record) in uncached {
+                *record = reader.read(*version)?.map(Bytes::copy_from_slice);
             }
         }
+        Ok(records)
     }
 
     /// Rows of a column family from a key on, in order, from one consistent view, until `visit` returns false.
@@ -124,7 +150,7 @@ impl Db {
         }
     }
 
-    /// Records from a revision on, as [`Db::scan`].
+    /// Records from a revision on, as [`Db::scan`], and after them those of the write queue.
     pub fn scan_data(
         &self,
         from: Rev,
@@ -134,11 +160,18 @@ impl Db {
             rev: from,
             tombstone: false,
         };
+        let queued = self.write_queue().snapshot();
+        let mut wants_more = true;
         self.scan(Cf::Data, &first.data_key(), |key, value| {
             let version =
                 Version::from_data_key(key).ok_or_else(|| StorageError("a key of `data` is damaged".to_owned()))?;
-            visit(version, value)
-        })
+            if !queued.begin_after(version.rev.main) {
+                return Ok(false);
+            }
+            wants_more = visit(version, value)?;
+            Ok(wants_more)
+        })?;
+        if wants_more { queued.scan(from, visit) } else { Ok(()) }
     }
 
     /// All of a column family, in order.
@@ -178,9 +211,13 @@ impl Db {
     }
 
     pub fn write(&self, batch: Batch<'_>) -> Result<(), StorageError> {
+        self.write_owned(batch.into_owned())
+    }
+
+    pub fn write_owned(&self, batch: OwnedBatch) -> Result<(), StorageError> {
         match (self, batch) {
-            (Db::Rocks(db), Batch::Rocks(batch)) => db.write(batch),
-            (Db::Memory(db), Batch::Memory(batch)) => {
+            (Db::Rocks(db), OwnedBatch::Rocks(rows)) => db.write(rows),
+            (Db::Memory(db), OwnedBatch::Memory(batch)) => {
                 db.write(batch);
                 Ok(())
             }
@@ -276,7 +313,29 @@ pub enum Batch<'a> {
     Memory(memory::MemoryBatch),
 }
 
+/// A batch that is complete, and no longer borrows its database.
+pub enum OwnedBatch {
+    Rocks(rocksdb::WriteBatch),
+    Memory(memory::MemoryBatch),
+}
+
+impl OwnedBatch {
+    pub fn bytes(&self) -> usize {
+        match self {
+            OwnedBatch::Rocks(rows) => rows.size_in_bytes(),
+            OwnedBatch::Memory(batch) => batch.bytes(),
+        }
+    }
+}
+
 impl Batch<'_> {
+    pub fn into_owned(self) -> OwnedBatch {
+        match self {
+            Batch::Rocks(batch) => OwnedBatch::Rocks(batch.rows),
+            Batch::Memory(batch) => OwnedBatch::Memory(batch),
+        }
+    }
+
     pub fn put(&mut self, cf: Cf, key: &[u8], value: &[u8]) {
         match self {
             Batch::Rocks(batch) => batch.put(cf, key, value),
@@ -356,7 +415,7 @@ impl Home {
     /// An empty one beside the live one, with a number that this process has not used for it yet.
     pub fn stage(&self, number: u64) -> Result<Staged, StorageError> {
         Ok(match self {
-            Home::Folder(folder) => Staged::Folder(folder.stage(number)?),
+            Home::Folder(folder) => Staged::Folder(Box::new(folder.stage(number)?)),
             Home::Memory(disk) => Staged::Memory(Arc::new(Db::Memory(disk.stage()))),
         })
     }
@@ -364,7 +423,7 @@ impl Home {
 
 /// A second one, beside the live one. Dropped without [`Staged::commit`] it leaves nothing that counts.
 pub enum Staged {
-    Folder(folder::StagedFolder),
+    Folder(Box<folder::StagedFolder>),
     Memory(Arc<Db>),
 }
 

@@ -1,10 +1,8 @@
 //! RocksDB as this crate uses it: three column families, no write-ahead log, all of them flushed together.
 
-use super::cache::Records;
 use super::damage::DamageRecord;
 use super::scrub::Source;
-use super::{Cf, folder, split_version_key};
-use crate::revision::Version;
+use super::{Cf, ValueCache, WriteQueue, folder, split_version_key};
 use crate::state_machine::StorageError;
 use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
@@ -41,6 +39,10 @@ const INFO_LOG_FILES_MAX: usize = 2;
 /// `key` is read at a start only, all of it, in as many parts as there are processors: its files say where they begin.
 const KEY_BLOCK_BYTES: usize = 32 << 10;
 const KEY_FILE_BYTES: u64 = 2 << 20;
+/// The size of the first level of `key`, and the number of flushes that are merged into it at once. New rows fall all
+/// over the table, so a merge rewrites the whole level. With RocksDB's 256 MiB, that would be the whole table.
+const KEY_BASE_LEVEL_BYTES: u64 = 4 << 20;
+const KEY_FLUSHES_PER_MERGE: i32 = 8;
 /// L0 files at which RocksDB slows or stops writers: late, because apply must not stall on a burst.
 const L0_SLOWDOWN_FILES: i32 = 40;
 const L0_STOP_FILES: i32 = 80;
@@ -78,7 +80,8 @@ pub struct Rocks {
     files: RemoveOnDrop,
     /// The store's plain name, which everything beside it is named after.
     base: PathBuf,
-    pub(super) records: Records,
+    pub(super) value_cache: ValueCache,
+    pub(super) write_queue: WriteQueue,
     pub(super) damage: DamageRecord,
     data_write_buffer_bytes: AtomicUsize,
     /// Bytes written since flushes were last seen to keep up.
@@ -147,6 +150,8 @@ fn descriptors(cache_bytes: usize) -> impl Iterator<Item = ColumnFamilyDescripto
         cf.set_block_based_table_factory(&table);
         if family == Cf::Key {
             cf.set_target_file_size_base(KEY_FILE_BYTES);
+            cf.set_max_bytes_for_level_base(KEY_BASE_LEVEL_BYTES);
+            cf.set_level_zero_file_num_compaction_trigger(KEY_FLUSHES_PER_MERGE);
             // No request reads it, so its rows are appended, and sorted by the flush.
             cf.set_memtable_factory(rocksdb::MemtableFactory::Vector);
         }
@@ -179,7 +184,6 @@ impl Rocks {
         let db = DB::open_cf_descriptors(&options, path, descriptors(cache_bytes)).map_err(open_failed)?;
         let rocks = Rocks {
             damage,
-            records: Records::new(cache_bytes / 2),
             ..Rocks::over(db, path, base, false)
         };
         rocks.fit_memtable()?;
@@ -205,7 +209,8 @@ impl Rocks {
                 armed: AtomicBool::new(remove),
             },
             base: base.to_owned(),
-            records: Records::new(0),
+            value_cache: ValueCache::default(),
+            write_queue: WriteQueue::default(),
             damage: DamageRecord::default(),
             data_write_buffer_bytes: AtomicUsize::new(WRITE_BUFFER_BYTES),
             unchecked_bytes: AtomicUsize::new(LOOK_EVERY_BYTES),
@@ -257,16 +262,6 @@ impl Rocks {
             .damage
             .check(self.db.get_cf_opt(self.cf(cf)?, key, &options))?
             .map(Bytes::from))
-    }
-
-    pub fn data_many(&self, versions: &[Version]) -> Result<Vec<Option<Bytes>>, StorageError> {
-        let keys: Vec<_> = versions.iter().map(|v| v.data_key()).collect();
-        let sorted = versions.is_sorted_by_key(|v| v.rev);
-        self.db
-            .batched_multi_get_cf(self.cf(Cf::Data)?, keys.iter(), sorted)
-            .into_iter()
-            .map(|found| Ok(self.damage.check(found)?.map(|value| Bytes::copy_from_slice(&value))))
-            .collect()
     }
 
     pub fn scan(
@@ -321,9 +316,9 @@ impl Rocks {
         })
     }
 
-    pub fn write(&self, batch: RocksBatch<'_>) -> Result<(), StorageError> {
-        self.unchecked_bytes.fetch_add(batch.bytes(), Ordering::Relaxed);
-        self.damage.check(self.db.write_without_wal(batch.rows))
+    pub fn write(&self, rows: WriteBatch) -> Result<(), StorageError> {
+        self.unchecked_bytes.fetch_add(rows.size_in_bytes(), Ordering::Relaxed);
+        self.damage.check(self.db.write_without_wal(rows))
     }
 
     /// RocksDB delays the very write that crosses a limit, so this turns true somewhat before.
@@ -421,7 +416,7 @@ impl Rocks {
 }
 
 pub struct RocksBatch<'a> {
-    rows: WriteBatch,
+    pub(super) rows: WriteBatch,
     data: &'a ColumnFamily,
     key: &'a ColumnFamily,
     meta: &'a ColumnFamily,
@@ -458,7 +453,7 @@ impl<'a> RocksBatch<'a> {
 mod tests {
     use super::*;
     use crate::db::{Home, KeyMeta};
-    use crate::revision::Rev;
+    use crate::revision::{Rev, Version};
 
     #[test]
     fn what_is_forgotten_is_gone_wherever_its_rows_were() {
@@ -503,6 +498,40 @@ mod tests {
         db.reclaim().unwrap();
         drop(db);
         assert_eq!(rows(&home.open().unwrap()), 0);
+    }
+
+    #[test]
+    fn a_few_new_rows_do_not_rewrite_the_key_table() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Rocks::open(dir.path(), dir.path(), 1 << 20).unwrap();
+        let mut noise = 1u64;
+        let mut write_rows = |count| {
+            let mut batch = db.batch().unwrap();
+            for _ in 0..count {
+                let words = [(); 128].map(|()| {
+                    noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+                    noise.to_be_bytes()
+                });
+                batch.put(Cf::Key, words.as_flattened(), b"");
+            }
+            db.write(batch.rows).unwrap();
+            db.flush().unwrap();
+        };
+        let files = || {
+            let options = rocksdb::WaitForCompactOptions::default();
+            db.db.wait_for_compact(&options).unwrap();
+            db.db.live_files().unwrap()
+        };
+        write_rows(7000);
+        db.reclaim().unwrap();
+        let before = files();
+        (0..2 * KEY_FLUSHES_PER_MERGE).for_each(|_| write_rows(10));
+        let after = files();
+        assert!(
+            after.len() < before.len() + KEY_FLUSHES_PER_MERGE as usize,
+            "nothing was merged"
+        );
+        assert!(before.iter().all(|old| after.iter().any(|file| file.name == old.name)));
     }
 
     #[test]

@@ -180,7 +180,7 @@ mod tests {
             let value: Vec<u8> = (0..VALUE_BYTES).map(|_| next_byte()).collect();
             batch.put(Cf::Data, &key.to_be_bytes(), &value);
         }
-        db.write(batch).unwrap();
+        db.write(batch.rows).unwrap();
         db.flush().unwrap();
     }
 
@@ -252,7 +252,7 @@ mod tests {
                     };
                     let mut batch = db.batch().unwrap();
                     batch.put(Cf::Meta, meta::APPLIED, &meta::encode_applied(&applied));
-                    db.write(batch).unwrap();
+                    db.write(batch.rows).unwrap();
                     write_table(&db, 0..ROWS);
                 }
             });

@@ -86,8 +86,7 @@ impl Install {
         let db = self.staged.commit(&store.home, &store.db.load_full())?;
         store.tell(Commit::InstallEnds);
         let mut state = RwLockUpgradableReadGuard::upgrade(state);
-        let before = store.db.swap(db);
-        before.retire();
+        let replaced = store.replace_database(db);
         new.generation = state.generation + 1;
         let old = std::mem::replace(&mut *state, new);
         *progress = Default::default();
@@ -104,6 +103,8 @@ impl Install {
         drop(state);
         drop(progress);
         drop(old);
+        // A reader may keep the replaced database open for long.
+        replaced.value_cache().set_limit_bytes(0);
         Ok(applied)
     }
 }

@@ -71,11 +71,17 @@ fn check(store: &Arc<Store>, request: &pb::RangeRequest, piece: u64, mut meanwhi
     let mut given = Vec::new();
     while listing.keys_left() > 0 {
         let before = given.len();
-        listing.next(piece).unwrap().read(&mut given).unwrap();
+        let mut next = listing.next(piece).unwrap();
+        if given.len() % 3 == 1 {
+            meanwhile();
+            listing.widen(&mut next, 4 * piece).unwrap();
+        }
+        given.extend(next.read().unwrap());
+        assert_eq!(listing.bytes_left(), (expected.len() - given.len()) as u64);
         assert!(given.len() > before);
         meanwhile();
     }
-    listing.next(piece).unwrap().read(&mut given).unwrap();
+    given.extend(listing.next(piece).unwrap().read().unwrap());
     assert!(given == expected, "the same bytes");
 }
 

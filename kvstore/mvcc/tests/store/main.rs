@@ -11,3 +11,5 @@ mod listing;
 mod long;
 mod model;
 mod snapshot;
+mod value_cache;
+mod write_queue;

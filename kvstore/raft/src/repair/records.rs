@@ -73,6 +73,10 @@ impl Repairs {
             .await?;
             let needed = rebuild.needed();
             if needed.is_empty() {
+                // Nothing more is queued for a damaged store, so this ends with the next sync of the log.
+                while store.queued_writes().is_some() {
+                    runtime::sleep(self.context.timers.heartbeat).await;
+                }
                 return blocking(move || Ok(rebuild.finish())).await?;
             }
             let keys: BTreeSet<String> = needed

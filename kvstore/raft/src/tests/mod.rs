@@ -14,6 +14,7 @@ mod replication;
 mod replies;
 mod scribe;
 mod scripted;
+mod slow_leader;
 mod snapshots;
 mod store;
 mod suite;

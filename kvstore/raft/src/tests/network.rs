@@ -382,7 +382,16 @@ impl Cluster {
         }
     }
 
-    fn options(&self, id: u64, dir: &Path) -> Options {
+    /// Returns the transport of a member.
+    pub fn wire(&self, id: u64) -> Arc<Wire> {
+        Arc::new(Wire {
+            links: self.links.clone(),
+            from: id,
+            known: Mutex::default(),
+        })
+    }
+
+    pub fn options(&self, id: u64, dir: &Path) -> Options {
         let mut o = Options::new(id, 0xc1, dir);
         o.segment_bytes = 64 << 10;
         o.flush_log_bytes = self.flush_log_bytes;
@@ -428,11 +437,7 @@ impl Cluster {
     pub async fn try_start(&mut self, id: u64, start: Start) -> Result<(), Error> {
         self.host(id);
         let host = &self.hosts[&id];
-        let wire = Arc::new(Wire {
-            links: self.links.clone(),
-            from: id,
-            known: Mutex::default(),
-        });
+        let wire = self.wire(id);
         let options = self.options(id, &host.dir);
         let node = Node::start(options, start, Recorder::open(&host.persisted), wire).await?;
         self.links.attach(id, node.peer_handler());

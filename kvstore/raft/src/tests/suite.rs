@@ -40,6 +40,7 @@ impl StoreBuilder<Types, LogStore, MachineAdapter, tempfile::TempDir> for Builde
             flush_entries: u64::MAX,
             published: Published::new(),
             applies_apart: true,
+            state_writer: None,
         };
         let adapter = MachineAdapter::new(parts).unwrap();
         Ok((

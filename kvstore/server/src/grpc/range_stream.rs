@@ -3,9 +3,12 @@
 
 use crate::auth::Caller;
 use crate::core::Core;
+use crate::piece_reader::PieceReader;
+use crate::pieces::IN_PIECES_BYTES_MIN;
 use crate::{check, status};
+use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use keelson_mvcc::{Asker, Cursor, SLICE_KEYS_MAX};
+use keelson_mvcc::{Asker, Cursor, Reading, SLICE_KEYS_MAX};
 use keelson_proto::etcdserverpb as pb;
 use keelson_proto::mvccpb::KeyValue;
 use pb::range_request::SortTarget;
@@ -35,6 +38,16 @@ enum Keys {
         /// Who reads: the last chunk says that this was allowed all along.
         asker: Asker,
     },
+    /// By key, and many: read ahead in pieces.
+    Pieces {
+        reader: Box<PieceReader>,
+        /// Records that were read, and not yet taken, as `kvs` of a response.
+        untaken: Bytes,
+        keys_left: u64,
+        /// The last chunk's fields, except for the keys.
+        last: pb::RangeResponse,
+        asker: Asker,
+    },
     /// By something else: all had to be read before the first is known. The answer is what is told last.
     Sorted {
         kvs: std::vec::IntoIter<KeyValue>,
@@ -53,10 +66,28 @@ pub async fn open(core: Arc<Core>, caller: &Caller, request: pb::RangeRequest) -
             core.barrier().await?;
         }
         let asker = core.require_range(caller, &request.key, &request.range_end).await?;
-        Keys::Read {
-            cursor: core.store.cursor(&request).map_err(status::refused)?,
-            keys_only: request.keys_only,
-            asker,
+        match core
+            .store
+            .read(&request, IN_PIECES_BYTES_MIN)
+            .map_err(status::refused)?
+        {
+            Reading::Cursor(cursor) => Keys::Read {
+                cursor,
+                keys_only: request.keys_only,
+                asker,
+            },
+            Reading::Pieces(listing) => Keys::Pieces {
+                untaken: Bytes::new(),
+                keys_left: listing.keys_left(),
+                last: pb::RangeResponse {
+                    header: Some(core.header(listing.revision())),
+                    count: listing.count(),
+                    more: listing.has_more(),
+                    kvs: Vec::new(),
+                },
+                reader: Box::new(PieceReader::new(listing)),
+                asker,
+            },
         }
     } else {
         let mut answer = core.range(caller, request).await?;
@@ -72,19 +103,47 @@ pub async fn open(core: Arc<Core>, caller: &Caller, request: pb::RangeRequest) -
         chunk_keys: FIRST_CHUNK_KEYS,
     };
     Ok(stream::unfold(Some(chunks), |chunks| async move {
-        let (response, rest) = chunks?.next();
+        let (response, rest) = chunks?.next().await;
         Some((response, rest))
     })
     .boxed())
 }
 
+/// Decodes the first of the `kvs` of a response, without copying it.
+fn take_listed(records: &mut Bytes) -> Result<KeyValue, Status> {
+    let undecodable = |error| Status::internal(format!("a listed record does not decode: {error}"));
+    prost::encoding::decode_key(records).map_err(undecodable)?;
+    KeyValue::decode_length_delimited(records).map_err(undecodable)
+}
+
 impl Keys {
-    fn take(&mut self, max: usize) -> Result<Vec<KeyValue>, Status> {
+    async fn take(&mut self, max: usize) -> Result<Vec<KeyValue>, Status> {
         match self {
             Keys::Read { cursor, keys_only, .. } => {
                 let mut kvs = cursor.next(max).map_err(status::read)?;
                 if *keys_only {
-                    kvs.iter_mut().for_each(|kv| kv.value = bytes::Bytes::new());
+                    kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
+                }
+                Ok(kvs)
+            }
+            Keys::Pieces {
+                reader,
+                untaken,
+                keys_left,
+                ..
+            } => {
+                let mut kvs = Vec::new();
+                while kvs.len() < max && *keys_left > 0 {
+                    if untaken.is_empty() {
+                        // These would keep their window from being used for the next one.
+                        *untaken = Bytes::new();
+                        if !kvs.is_empty() && reader.is_at_end_of_window() {
+                            break;
+                        }
+                        *untaken = reader.next().await?.unwrap_or_default();
+                    }
+                    kvs.push(take_listed(untaken)?);
+                    *keys_left -= 1;
                 }
                 Ok(kvs)
             }
@@ -95,6 +154,7 @@ impl Keys {
     fn is_done(&self) -> bool {
         match self {
             Keys::Read { cursor, .. } => cursor.is_done(),
+            Keys::Pieces { keys_left, .. } => *keys_left == 0,
             Keys::Sorted { kvs, .. } => kvs.len() == 0,
         }
     }
@@ -111,6 +171,10 @@ impl Keys {
                     kvs: Vec::new(),
                 })
             }
+            Keys::Pieces { last, asker, .. } => {
+                core.still_allowed(asker)?;
+                Ok(last.clone())
+            }
             Keys::Sorted { answer, .. } => Ok(answer.clone()),
         }
     }
@@ -118,8 +182,8 @@ impl Keys {
 
 impl Chunks {
     /// The next message, and what is left unless it was the last one.
-    fn next(mut self) -> (Result<pb::RangeStreamResponse, Status>, Option<Chunks>) {
-        match self.chunk() {
+    async fn next(mut self) -> (Result<pb::RangeStreamResponse, Status>, Option<Chunks>) {
+        match self.chunk().await {
             Ok((range, last)) => {
                 let range_response = Some(range);
                 (Ok(pb::RangeStreamResponse { range_response }), (!last).then_some(self))
@@ -129,8 +193,8 @@ impl Chunks {
     }
 
     /// The next keys, and whether there are no more.
-    fn chunk(&mut self) -> Result<(pb::RangeResponse, bool), Status> {
-        let kvs = self.keys.take(self.chunk_keys.min(self.left))?;
+    async fn chunk(&mut self) -> Result<(pb::RangeResponse, bool), Status> {
+        let kvs = self.keys.take(self.chunk_keys.min(self.left)).await?;
         self.left -= kvs.len();
         let mut range = pb::RangeResponse {
             kvs,

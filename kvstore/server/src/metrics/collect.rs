@@ -116,6 +116,15 @@ fn store(core: &Core, page: &mut Page) {
     page.gauge("etcd_debugging_mvcc_current_revision", signed(store.revision()));
     page.gauge("etcd_debugging_mvcc_compact_revision", signed(store.compacted()));
     page.gauge("etcd_debugging_mvcc_keys_total", float(store.live_keys() as u64));
+    let cache = store.value_cache_usage();
+    page.gauge("keelson_datastore_value_cache_bytes", float(cache.bytes as u64));
+    page.gauge(
+        "keelson_datastore_value_cache_limit_bytes",
+        float(cache.limit_bytes as u64),
+    );
+    page.gauge("keelson_datastore_value_cache_records", float(cache.records as u64));
+    let queued_bytes = store.queued_writes().map_or(0, |queued| queued.bytes);
+    page.gauge("keelson_datastore_write_queue_bytes", float(queued_bytes as u64));
     match (store.physical_bytes(), store.live_bytes()) {
         (Ok(size), Ok(live)) => {
             page.gauge("etcd_mvcc_db_total_size_in_bytes", float(size));

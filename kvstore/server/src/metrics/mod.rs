@@ -129,18 +129,23 @@ impl Metrics {
     /// Times commands, batches and installations. They come one at a time.
     pub fn time_commits(self: &Arc<Self>, store: &Store) {
         let (metrics, last) = (self.clone(), Mutex::new(Instant::now()));
-        store.on_commit(move |moment| {
+        // A queued batch is written by another thread, while apply goes on.
+        let write_began = Mutex::new(Instant::now());
+        let restart = |clock: &Mutex<Instant>| {
             let now = Instant::now();
-            let took = now - std::mem::replace(&mut *last.lock(), now);
-            match moment {
-                Commit::Executed { op, success } => metrics.requests.applied(op, success, took),
-                Commit::Begins => metrics.stalls.begin(Writer::State),
-                Commit::Ends => {
-                    metrics.stalls.end(Writer::State);
-                    metrics.store.commit_seconds.observe_seconds(took);
-                }
-                Commit::InstallEnds => metrics.store.install_seconds.observe_seconds(took),
-                Commit::Opens | Commit::InstallBegins => {}
+            now - std::mem::replace(&mut *clock.lock(), now)
+        };
+        store.on_commit(move |moment| match moment {
+            Commit::Opens | Commit::InstallBegins => *last.lock() = Instant::now(),
+            Commit::Executed { op, success } => metrics.requests.applied(op, success, restart(&last)),
+            Commit::InstallEnds => metrics.store.install_seconds.observe_seconds(restart(&last)),
+            Commit::Begins => {
+                *write_began.lock() = Instant::now();
+                metrics.stalls.begin(Writer::State);
+            }
+            Commit::Ends => {
+                metrics.stalls.end(Writer::State);
+                metrics.store.commit_seconds.observe_seconds(restart(&write_began));
             }
         });
     }

@@ -24,6 +24,7 @@ mod plain;
 mod reflection;
 mod repair;
 mod restore;
+mod scattered_lists;
 mod script;
 mod snapshots;
 mod turns_beside_etcd;

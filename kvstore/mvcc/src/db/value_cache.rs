@@ -1,0 +1,324 @@
+//! The value cache holds the newest record of each key in memory, within a limit of bytes.
+//!
+//! A record is found by its revision, and never changes. So the cache cannot return a wrong or outdated one, whatever it
+//! holds: the index alone decides which revision a read gets. No record is only here.
+//!
+//! Nothing here depends on chance or on a clock, so a simulation repeats exactly.
+
+use crate::revision::Rev;
+use hashbrown::HashTable;
+use parking_lot::{Mutex, RwLock};
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+/// The number of tables. Each has its own lock and an equal share of the limit, and grows without stopping the others.
+const SHARDS: usize = 64;
+/// The share of a table that one record takes, with the table's free places.
+const TABLE_BYTES_PER_RECORD: usize = 64;
+/// An eviction passes over at most this many records that were read lately.
+const SECOND_CHANCES_MAX: usize = 16;
+/// The number of replaced records that stay for watchers and for the later pages of lists.
+const REPLACED_RECORDS_MAX: usize = 8192;
+/// A small cache keeps fewer of them: one for so many bytes of its limit.
+const LIMIT_BYTES_PER_REPLACED_RECORD: usize = 16 << 10;
+
+/// The size and the limit of a value cache.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ValueCacheUsage {
+    pub records: usize,
+    /// The memory that the records take, with an estimate of the overhead.
+    pub bytes: usize,
+    pub limit_bytes: usize,
+}
+
+struct CachedRecord {
+    main: i64,
+    sub: u32,
+    /// Whether a read of this one key has found it since an eviction last passed it.
+    was_read: AtomicBool,
+    record: Box<[u8]>,
+}
+
+impl CachedRecord {
+    fn rev(&self) -> Rev {
+        Rev::new(self.main, self.sub)
+    }
+}
+
+#[derive(Default)]
+struct Shard {
+    records: HashTable<CachedRecord>,
+    bytes: usize,
+    limit_bytes: usize,
+    evictions: u64,
+}
+
+/// A shard on a cache line of its own, because readers write to its lock.
+#[derive(Default)]
+#[repr(align(64))]
+struct LockedShard(RwLock<Shard>);
+
+/// The cached records of one database. It holds nothing until it is given a limit.
+pub struct ValueCache {
+    shards: Box<[LockedShard; SHARDS]>,
+    limit_bytes: AtomicUsize,
+    /// The revisions that were replaced last, oldest first.
+    replaced: Mutex<VecDeque<Rev>>,
+}
+
+impl Default for ValueCache {
+    fn default() -> Self {
+        ValueCache {
+            shards: Box::new(std::array::from_fn(|_| LockedShard::default())),
+            limit_bytes: AtomicUsize::new(0),
+            replaced: Mutex::default(),
+        }
+    }
+}
+
+/// Returns what a record of this length counts against the limit. Allocators round a size up by about an eighth.
+pub fn cached_bytes(record_bytes: usize) -> usize {
+    record_bytes + record_bytes / 8 + TABLE_BYTES_PER_RECORD
+}
+
+fn scramble(number: u64) -> u64 {
+    let product = u128::from(number) * 0x9E37_79B9_7F4A_7C15;
+    product as u64 ^ (product >> 64) as u64
+}
+
+/// Clients cannot choose revisions, so the hash needs no secret.
+fn hash(rev: Rev) -> u64 {
+    scramble(scramble(rev.main as u64) ^ u64::from(rev.sub))
+}
+
+impl ValueCache {
+    fn shard(&self, hash: u64) -> &RwLock<Shard> {
+        // The table uses the lowest bits and the highest seven.
+        &self.shards[(hash >> 40) as usize % SHARDS].0
+    }
+
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Sets the limit, and evicts what exceeds it.
+    pub fn set_limit_bytes(&self, limit_bytes: usize) {
+        self.limit_bytes.store(limit_bytes, Ordering::Relaxed);
+        for LockedShard(shard) in self.shards.iter() {
+            let mut shard = shard.write();
+            shard.limit_bytes = limit_bytes / SHARDS;
+            shard.make_room(0);
+        }
+    }
+
+    pub fn usage(&self) -> ValueCacheUsage {
+        let mut usage = ValueCacheUsage {
+            limit_bytes: self.limit_bytes(),
+            ..ValueCacheUsage::default()
+        };
+        for LockedShard(shard) in self.shards.iter() {
+            let shard = shard.read();
+            usage.records += shard.records.len();
+            usage.bytes += shard.bytes;
+        }
+        usage
+    }
+
+    /// Returns whether a record of this length is small enough to be cached.
+    pub fn accepts(&self, record_bytes: usize) -> bool {
+        cached_bytes(record_bytes) <= self.limit_bytes() / SHARDS
+    }
+
+    fn find<T>(&self, rev: Rev, read: impl FnOnce(&CachedRecord) -> T) -> Option<T> {
+        let hash = hash(rev);
+        let shard = self.shard(hash).read();
+        shard.records.find(hash, |cached| cached.rev() == rev).map(read)
+    }
+
+    pub fn contains(&self, rev: Rev) -> bool {
+        self.find(rev, |_| ()).is_some()
+    }
+
+    /// Lends a record to `read`, if it is cached. That does not protect it from eviction, so a list displaces nothing.
+    pub fn peek<T>(&self, rev: Rev, read: impl FnOnce(&[u8]) -> T) -> Option<T> {
+        self.find(rev, |cached| read(&cached.record))
+    }
+
+    /// Returns a copy of a record, if it is cached, and protects it from the next eviction.
+    pub fn get(&self, rev: Rev) -> Option<Vec<u8>> {
+        self.find(rev, |cached| {
+            if !cached.was_read.load(Ordering::Relaxed) {
+                cached.was_read.store(true, Ordering::Relaxed);
+            }
+            cached.record.to_vec()
+        })
+    }
+
+    /// Adds a record, and evicts others if it needs their room.
+    pub fn insert(&self, rev: Rev, record: &[u8]) {
+        self.add(rev, record, true);
+    }
+
+    /// Adds a record, unless that would evict another.
+    pub fn insert_if_room(&self, rev: Rev, record: &[u8]) {
+        self.add(rev, record, false);
+    }
+
+    fn add(&self, rev: Rev, record: &[u8], may_evict: bool) {
+        if !self.accepts(record.len()) {
+            return;
+        }
+        let needed_bytes = cached_bytes(record.len());
+        let cached = CachedRecord {
+            main: rev.main,
+            sub: rev.sub,
+            was_read: AtomicBool::new(false),
+            record: record.into(),
+        };
+        let record_hash = hash(rev);
+        let mut shard = self.shard(record_hash).write();
+        if shard.records.find(record_hash, |other| other.rev() == rev).is_some() {
+            return;
+        }
+        if may_evict {
+            shard.make_room(needed_bytes);
+        }
+        if shard.has_room(needed_bytes) {
+            shard.bytes += needed_bytes;
+            shard
+                .records
+                .insert_unique(record_hash, cached, |other| hash(other.rev()));
+        }
+    }
+
+    /// Notes that a key has got a later version. The record leaves when some more have been replaced.
+    pub fn mark_replaced(&self, rev: Rev) {
+        let kept_max = (self.limit_bytes() / LIMIT_BYTES_PER_REPLACED_RECORD).min(REPLACED_RECORDS_MAX);
+        let mut replaced = self.replaced.lock();
+        replaced.push_back(rev);
+        while replaced.len() > kept_max
+            && let Some(oldest) = replaced.pop_front()
+        {
+            self.remove(oldest);
+        }
+    }
+
+    pub fn remove(&self, rev: Rev) {
+        let hash = hash(rev);
+        let mut shard = self.shard(hash).write();
+        if let Ok(entry) = shard.records.find_entry(hash, |cached| cached.rev() == rev) {
+            let (removed, _) = entry.remove();
+            shard.note_removed(&removed);
+        }
+    }
+}
+
+impl Shard {
+    fn has_room(&self, needed_bytes: usize) -> bool {
+        self.bytes + needed_bytes <= self.limit_bytes
+    }
+
+    fn make_room(&mut self, needed_bytes: usize) {
+        while !self.has_room(needed_bytes) && !self.records.is_empty() {
+            self.evict_one();
+        }
+    }
+
+    /// Evicts the first record that was not read lately, from an arbitrary place of the table on. A hand that went round
+    /// the table would leave it crowded ahead and empty behind.
+    fn evict_one(&mut self) {
+        self.evictions += 1;
+        let mut place = scramble(self.evictions) as usize;
+        let mut second_chances = 0;
+        loop {
+            place = (place % self.records.num_buckets() + 1) % self.records.num_buckets();
+            let Ok(mut entry) = self.records.get_bucket_entry(place) else {
+                continue;
+            };
+            if std::mem::take(entry.get_mut().was_read.get_mut()) && second_chances < SECOND_CHANCES_MAX {
+                second_chances += 1;
+                continue;
+            }
+            let (evicted, _) = entry.remove();
+            return self.note_removed(&evicted);
+        }
+    }
+
+    fn note_removed(&mut self, removed: &CachedRecord) {
+        self.bytes -= cached_bytes(removed.record.len());
+        // A table that is nearly empty takes memory that nobody counts, and makes evictions search for long.
+        if self.records.len() < self.records.num_buckets() / 8 {
+            self.records
+                .shrink_to(self.records.len() * 2, |other| hash(other.rev()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn cache_of(limit_bytes: usize) -> ValueCache {
+        let cache = ValueCache::default();
+        cache.set_limit_bytes(limit_bytes);
+        cache
+    }
+
+    fn record_of(rev: Rev) -> Vec<u8> {
+        format!("{rev:?}").repeat(rev.main as usize % 20).into_bytes()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+        #[test]
+        fn it_returns_only_what_was_inserted_and_keeps_its_limit(
+            steps in proptest::collection::vec((0..6u8, 0..300i64, 0..3u32), 1..1500),
+        ) {
+            let cache = cache_of(40_000);
+            for (operation, main, sub) in steps {
+                let rev = Rev::new(main, sub);
+                match operation {
+                    0 | 1 => cache.insert(rev, &record_of(rev)),
+                    2 => cache.insert_if_room(rev, &record_of(rev)),
+                    3 => cache.mark_replaced(rev),
+                    4 if main < 10 => cache.set_limit_bytes(main as usize * 10_000),
+                    _ => {}
+                }
+                prop_assert!(cache.get(rev).is_none_or(|record| record == record_of(rev)));
+                prop_assert!(cache.usage().bytes <= cache.limit_bytes());
+            }
+            cache.set_limit_bytes(0);
+            prop_assert_eq!(cache.usage(), ValueCacheUsage::default());
+        }
+    }
+
+    #[test]
+    fn records_that_are_read_outlast_a_flood_of_writes() {
+        let cache = cache_of(1 << 20);
+        let popular = || (0..100).map(|main| Rev::new(main, 0));
+        popular().for_each(|rev| cache.insert(rev, &[0; 100]));
+        for main in 100..50_000 {
+            cache.insert(Rev::new(main, 0), &[0; 100]);
+            if main % 50 == 0 {
+                popular().for_each(|rev| drop(cache.get(rev)));
+            }
+        }
+        let kept = popular().filter(|rev| cache.contains(*rev)).count();
+        assert!(kept >= 90, "{kept} of 100 are left");
+    }
+
+    #[test]
+    fn the_records_of_single_writes_and_of_transactions_fill_all_shards_evenly() {
+        for changes_per_revision in [1, 128] {
+            let cache = cache_of(64_000 * cached_bytes(0) * 9 / 8);
+            for number in 0..64_000 {
+                cache.insert(
+                    Rev::new(i64::from(number / changes_per_revision), number % changes_per_revision),
+                    b"",
+                );
+            }
+            assert_eq!(cache.usage().records, 64_000);
+        }
+    }
+}
