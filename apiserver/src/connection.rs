@@ -5,6 +5,7 @@
 
 use crate::endpoints::{Api, Peer};
 use crate::tls::{Caller, Serving, Tls};
+use crate::write_spreading::WritesInFlight;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
@@ -151,13 +152,18 @@ fn serve_requests(
         used: Notify::new(),
     });
     let shared = drain.clone();
+    let writes = WritesInFlight::new(tokio::runtime::Handle::current().metrics().num_workers());
     let handle = move |mut request: Request<Incoming>| {
         shared.used.notify_one();
         let http1 = (request.version() < Version::HTTP_2).then(|| shared.clone());
         let peer = certificates.peer(request.headers_mut());
+        let write = writes.begin(request.method());
         let request = request.map(|b| b.map_err(|e| -> BoxError { Box::new(e) }).boxed());
         let answer = api.clone().handle(peer, address, request);
         async move {
+            if let Some(write) = &write {
+                write.leave_busy_connection().await;
+            }
             let mut response = answer.await;
             if is_node {
                 // Keeps them out of the table of HTTP/2.

@@ -42,6 +42,7 @@ mod service_resolver;
 pub mod test_group;
 pub mod tls;
 mod trace;
+mod write_spreading;
 pub use keelson_webhooks::{EgressNetwork, EgressSelector};
 pub use options::{Access, Console, Limits, Options};
 pub use server::{Server, dry_run};

@@ -17,10 +17,10 @@ impl Priority {
         Priority { objects }
     }
 
-    async fn class(&self, name: &str) -> Result<Option<Value>, ApiError> {
+    async fn class(&self, name: &str) -> Result<Option<Arc<Value>>, ApiError> {
         let resource = keelson_kinds::require("scheduling.k8s.io", "v1", "priorityclasses")?;
         if !name.is_empty() {
-            return self.objects.get(resource, "", name).await;
+            return self.objects.get_known(resource, "", name).await;
         }
         // Upstream too asks its informer: each new pod would wait for the newest list otherwise.
         let defaults = self.objects.list_known(resource).await?;

@@ -27,7 +27,7 @@ impl ServiceAccount {
         ServiceAccount { objects }
     }
 
-    async fn account_of(&self, r: &Request<'_>, pod: &Value) -> Result<Value, ApiError> {
+    async fn account_of(&self, r: &Request<'_>, pod: &Value) -> Result<Arc<Value>, ApiError> {
         let (namespace, name) = (r.namespace, text(&pod["spec"]["serviceAccountName"]));
         self.account(namespace, name).await?.ok_or_else(|| {
             let why = format!("error looking up service account {namespace}/{name}: serviceaccount {name:?} not found");
@@ -40,11 +40,12 @@ impl ServiceAccount {
         if references.is_empty() {
             return Ok(());
         }
-        let refusal = mountable_secrets::refusal(&self.account_of(r, pod).await?, &references);
+        let account = self.account_of(r, pod).await?;
+        let refusal = mountable_secrets::refusal(&account, &references);
         refusal.map_or(Ok(()), |why| Err(r.forbidden(pod, &why)))
     }
 
-    async fn account(&self, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
+    async fn account(&self, namespace: &str, name: &str) -> Result<Option<Arc<Value>>, ApiError> {
         let resource = keelson_kinds::require("", "v1", "serviceaccounts")?;
         let found = self.objects.get_known(resource, namespace, name).await?;
         if found.is_some() || name != "default" {
@@ -61,7 +62,7 @@ impl ServiceAccount {
                     Change::Deleted(_) => continue,
                 };
                 if let Some(o) = candidates.into_iter().find(&wanted) {
-                    return Some(o);
+                    return Some(Arc::new(o));
                 }
             }
             None

@@ -108,6 +108,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
         allow_bookmarks: false,
         include_damaged: false,
         backfill: false,
+        is_projected: false,
         only_metadata: false,
         catch_up: false,
         timeout: INTERVAL * 2,

@@ -110,6 +110,8 @@ pub struct WatchOptions {
     pub include_damaged: bool,
     /// A start before the cache's load is served from the store's history, where upstream refuses it.
     pub backfill: bool,
+    /// The watch has a projection, so its client is one of our components, which need few bookmarks.
+    pub is_projected: bool,
     /// No event for a change that leaves the metadata as it is, apart from `managedFields`.
     pub only_metadata: bool,
     /// See [`keelson_machinery::meta::CATCH_UP_PARAMETER`].

@@ -155,15 +155,15 @@ impl Cacher {
             Some(WatchEvent::Error(too_old(after, state.history.oldest)))
         };
         state.connected.insert(watcher.id, watcher.clone());
-        let is_of_node = o.backfill && (!watcher.is_wide() || state.objects.len() < QUEUE_MIN);
+        let is_of_node = o.is_projected && (!watcher.is_wide() || state.objects.len() < QUEUE_MIN);
         let needs_bookmarks =
-            !(o.backfill && watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some());
+            !(o.is_projected && watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some());
         let (deadline, pause) = (o.deadline(), self.bookmark_pause(&state, is_of_node));
         drop(state);
         let mut watch = Watch {
             cacher: self.clone(),
             watcher,
-            long_list: (o.backfill && initial.len() > LONG_LIST_MIN).then(|| self.long_lists.clone()),
+            long_list: (o.is_projected && initial.len() > LONG_LIST_MIN).then(|| self.long_lists.clone()),
             initial: initial.into_iter(),
             unpaid_bytes: 0,
             after_initial: after_initial.map(Box::new),

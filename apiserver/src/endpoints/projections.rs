@@ -39,10 +39,14 @@ struct Entry {
     tenant: String,
 }
 
+/// Returns whether the user is a node or another of the cluster's components, ours or upstream's.
+pub fn is_component(user: &UserInfo) -> bool {
+    COMPONENT_PREFIXES.iter().any(|prefix| user.name.starts_with(prefix))
+}
+
 /// Each projection costs an encoding of every event, so only the cluster's components and administrators may have one.
 fn may_project(user: &UserInfo) -> bool {
-    COMPONENT_PREFIXES.iter().any(|prefix| user.name.starts_with(prefix))
-        || user.groups.iter().any(|group| group == MASTERS)
+    is_component(user) || user.groups.iter().any(|group| group == MASTERS)
 }
 
 impl Projections {

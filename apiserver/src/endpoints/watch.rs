@@ -68,6 +68,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         allow_bookmarks: info.query.flag("allowWatchBookmarks"),
         include_damaged: false,
         backfill: false,
+        is_projected: false,
         only_metadata: false,
         catch_up: info.query.flag(keelson_machinery::meta::CATCH_UP_PARAMETER),
         timeout,
@@ -252,7 +253,8 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         Some(direct) => call.api.projections.for_watch(info, &call.user, direct.type_id)?,
         None => None,
     };
-    options.backfill = fields.is_some();
+    options.is_projected = fields.is_some();
+    options.backfill = fields.is_some() || super::projections::is_component(&call.user);
     // The garbage collector would get every heartbeat. Of other kinds it uses the current resourceVersion.
     options.only_metadata =
         fields.is_some() && wanted.form == Form::PartialMetadata && r.is("coordination.k8s.io", "leases");

@@ -86,12 +86,37 @@ impl Objects for Internal {
             .map(|c| c.value))
     }
 
-    async fn get_known(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
-        let known = self.registry()?.known(resource, namespace, name);
+    async fn get_known(
+        &self,
+        resource: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<Arc<Value>>, ApiError> {
+        let registry = self.registry()?;
+        let known = registry.known(resource, namespace, name);
         match known.filter(|object| !object.meta.deletion_timestamp && object.value.len() <= LIGHT_BYTES_MAX) {
-            Some(object) => object.tree(resource).map(Some),
-            None => self.get(resource, namespace, name).await,
+            Some(object) => registry.decoded.tree(resource, &object).map(Some),
+            None => Ok(self.get(resource, namespace, name).await?.map(Arc::new)),
         }
+    }
+
+    fn is_pod_known_on_node(&self, namespace: &str, name: &str, uid: &str, node: &str) -> bool {
+        let known = || {
+            let pods = keelson_kinds::find("", "v1", "pods")?;
+            self.0.upgrade()?.known(pods, namespace, name)
+        };
+        known().is_some_and(|pod| pod.meta.uid == uid && pod.indexed.as_deref() == Some(node))
+    }
+
+    async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Arc<Value>>, ApiError> {
+        let registry = self.registry()?;
+        let options = ListOptions {
+            resource_version: "0".to_owned(),
+            ..ListOptions::default()
+        };
+        let page = registry.cacher(resource)?.list(&options).await?;
+        let trees = page.items.iter().map(|object| registry.decoded.tree(resource, object));
+        trees.collect()
     }
 
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
@@ -261,6 +286,7 @@ impl Registry {
                 allow_bookmarks: true,
                 include_damaged: false,
                 backfill: false,
+                is_projected: false,
                 only_metadata: false,
                 catch_up: false,
                 timeout: FEED_TIMEOUT,

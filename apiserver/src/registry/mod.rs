@@ -8,6 +8,7 @@ mod caches;
 mod commit;
 mod create;
 mod damaged;
+mod decoded;
 pub mod delete;
 mod eviction;
 mod internal;
@@ -123,6 +124,7 @@ pub struct Registry {
     cachers: Opaque<HashMap<Name, Arc<Cacher>>>,
     custom: Opaque<CustomCaches>,
     own_writes: recent::OwnWrites,
+    decoded: decoded::DecodedObjects,
     pub(crate) allocators: Allocators,
     /// For tasks that outlive a request.
     pub(crate) this: Weak<Registry>,
@@ -177,6 +179,7 @@ impl Registry {
             cachers: Opaque::new(cachers),
             custom: Opaque::new(CustomCaches::new(retention)),
             own_writes: Default::default(),
+            decoded: Default::default(),
             allocators,
             metrics,
             admission: OnceLock::new(),

@@ -45,7 +45,7 @@ impl Streaming {
     pub(crate) async fn kubelet_open(&self, node: &str, path: &str) -> Result<hyper::body::Incoming, String> {
         let backend = async {
             let found = self.objects.get_known(row("", "v1", "nodes")?, "", node).await?;
-            self.kubelet(&found.ok_or_else(|| ApiError::not_found("", "nodes", node))?)
+            self.kubelet(found.as_deref().ok_or_else(|| ApiError::not_found("", "nodes", node))?)
         };
         let backend = backend.await.map_err(|e| e.message)?;
         let request = http::Request::get(path).header(http::header::HOST, backend.authority());

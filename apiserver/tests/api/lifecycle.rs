@@ -156,6 +156,23 @@ async fn nothing_is_lost_by_a_restart() {
 }
 
 #[tokio::test]
+async fn the_plain_watch_of_a_component_resumes_across_a_restart() {
+    let cluster = Cluster::start().await;
+    let seen = cluster.admin().create(DEPLOYMENTS, deployment("seen", 1)).await;
+    cluster.admin().create(DEPLOYMENTS, deployment("missed", 1)).await;
+    let cluster = Cluster::start_in(cluster.stop().await).await;
+    let revision = keelson_machinery::meta::resource_version(&seen);
+    let path = format!("{DEPLOYMENTS}?watch=true&resourceVersion={revision}");
+
+    let refusal = cluster.admin().watch(&path).await.next().await;
+    assert_eq!(refusal["object"]["code"], 410, "others get upstream's response");
+    let component = cluster.user("system:kube-controller-manager", &["system:authenticated"]);
+    let event = component.watch(&path).await.next().await;
+    assert_eq!(event["type"], "ADDED");
+    assert_eq!(event["object"]["metadata"]["name"], "missed");
+}
+
+#[tokio::test]
 async fn nobody_may_what_no_role_allows() {
     let c = Cluster::start().await;
     let nobody = c.user("jane", &["system:authenticated"]);

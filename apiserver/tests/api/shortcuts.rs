@@ -279,3 +279,35 @@ async fn admission_reads_the_cache_but_never_misses_a_write_of_its_own_server() 
     user.delete("/api/v1/namespaces/n-unseen").await.ok();
     assert_eq!(user.post(ACCOUNTS, json!({"metadata": {"name": "b"}})).await.code, 403);
 }
+
+#[tokio::test]
+async fn a_changed_account_or_priority_class_binds_the_next_pod() {
+    const CLASSES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
+    const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
+    let cluster = Cluster::start().await;
+    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let user = User(server.transport("admin", &["system:masters"]));
+    user.create(ACCOUNTS, json!({"metadata": {"name": "app"}})).await;
+    for round in 1..=3 {
+        let secrets = json!([{"name": format!("secret-{round}")}]);
+        user.merge(&format!("{ACCOUNTS}/app"), json!({"imagePullSecrets": secrets}))
+            .await;
+        user.create(CLASSES, json!({"metadata": {"name": "urgent"}, "value": round}))
+            .await;
+        // The first pod may come before the cache has these writes. After a list it has them.
+        for is_cached in [false, true] {
+            let mut pod = pod(&format!("pod-{round}-{is_cached}"), json!({}));
+            pod["spec"]["serviceAccountName"] = "app".into();
+            pod["spec"]["priorityClassName"] = "urgent".into();
+            store.1.lock().clear();
+            let created = user.create(PODS, pod).await;
+            assert_eq!(created["spec"]["priority"], round);
+            assert_eq!(created["spec"]["imagePullSecrets"], secrets);
+            assert!(!(is_cached && store.1.lock().iter().any(|key| key.ends_with(b"/urgent"))));
+            user.get(CLASSES).await.ok();
+            user.get(ACCOUNTS).await.ok();
+        }
+        user.delete(&format!("{CLASSES}/urgent")).await.ok();
+    }
+}

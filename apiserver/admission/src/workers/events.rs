@@ -50,11 +50,12 @@ impl Restriction {
 
         let subject = subject(write.new);
         let name = text(&subject["name"]);
+        let namespace = write.request.namespace;
+        let uid = text(&subject["uid"]);
         match text(&subject["kind"]) {
             "Node" if name != write.node => write.refuse(format!("write an Event about node {name:?}")),
-            "Pod" => {
-                let pod = core_object(&self.objects, "pods", write.request.namespace, name).await?;
-                let uid = text(&subject["uid"]);
+            "Pod" if !self.objects.is_pod_known_on_node(namespace, name, uid, write.node) => {
+                let pod = core_object(&self.objects, "pods", namespace, name).await?;
                 // The kubelet's last Events come after the pod's deletion, and its name may belong to a new pod by then.
                 let pod = pod.filter(|pod| uid.is_empty() || uid == meta::uid(pod));
                 match pod {

@@ -32,14 +32,23 @@ pub trait Objects: Send + Sync + 'static {
     /// The object as last committed (a linearizable read, or a cache known to be as fresh).
     async fn get(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError>;
     /// The object as it was a moment ago. That it is absent or being deleted is never outdated.
-    async fn get_known(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
-        self.get(resource, namespace, name).await
+    async fn get_known(
+        &self,
+        resource: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<Arc<Value>>, ApiError> {
+        Ok(self.get(resource, namespace, name).await?.map(Arc::new))
+    }
+    /// Returns whether a cache has the pod of this uid as bound to this node, which it then stays. `false` proves nothing.
+    fn is_pod_known_on_node(&self, _namespace: &str, _name: &str, _uid: &str, _node: &str) -> bool {
+        false
     }
     /// All objects of a namespace; of all namespaces when it is empty.
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError>;
     /// All objects as they were a moment ago: nobody is asked for anything newer.
-    async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Value>, ApiError> {
-        self.list_known_in(resource, "").await
+    async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Arc<Value>>, ApiError> {
+        Ok(self.list(resource, "").await?.into_iter().map(Arc::new).collect())
     }
     /// The same for one namespace.
     async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
