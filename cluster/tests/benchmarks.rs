@@ -40,6 +40,7 @@ const SCRIPTS: &[(&str, Binary)] = &[
     ("peers/build", Binary::NotMeasured),
     ("scale/failover", Binary::Variable),
     ("scale/run", Binary::Variable),
+    ("scale/workers", Binary::Flag("--keelson")),
     ("scheduler/run", Binary::Built),
     ("test-clusters/operators", Binary::NotMeasured),
     ("test-clusters/rootless", Binary::Flag("--keelson")),

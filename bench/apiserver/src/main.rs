@@ -63,6 +63,9 @@ struct Args {
     /// Measure what the history costs: our side records it, and the other side is our program without it
     #[arg(long)]
     history: bool,
+    /// Run our datastore in a process of its own, as etcd is
+    #[arg(long, conflicts_with = "history")]
+    separate_datastore: bool,
     /// Every sample as JSON into this file
     #[arg(long)]
     json: Option<PathBuf>,
@@ -129,8 +132,13 @@ fn run(args: &Args) -> io::Result<()> {
 
     let keys = pki::Keys::make(dir.path())?;
     let mut sides = Vec::new();
+    let ours = if args.separate_datastore {
+        Programs::OursWithSeparateDatastore(args.ours.clone())
+    } else {
+        Programs::Ours(args.ours.clone())
+    };
     for (name, programs) in [
-        ("ours", Programs::Ours(args.ours.clone())),
+        ("ours", ours),
         (
             "stock",
             Programs::Stock {

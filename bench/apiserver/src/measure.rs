@@ -16,13 +16,15 @@ use std::time::Duration;
 /// Requests under way on one connection, where there are many.
 const SLOTS: usize = 16;
 /// Pods and Leases that are read and changed: as many as a workload has requests under way.
-const OBJECTS: usize = 64;
+const OBJECTS: usize = 128;
 /// Requests under way while pods are filled in.
 const FILLING: usize = 32;
 const MB: f64 = 1e6;
 
 fn plan(outstanding: usize, until: Until) -> Plan {
-    let connections = outstanding.div_ceil(SLOTS);
+    let connections = (outstanding.div_ceil(SLOTS)..outstanding)
+        .find(|connections| outstanding.is_multiple_of(*connections))
+        .unwrap_or(outstanding);
     Plan {
         connections,
         slots: outstanding / connections,

@@ -23,6 +23,8 @@ pub const NODE: &str = "node-000";
 pub enum Programs {
     /// `keelson`
     Ours(PathBuf),
+    /// `keelson`, with its datastore in a second process.
+    OursWithSeparateDatastore(PathBuf),
     Stock {
         apiserver: PathBuf,
         etcd: PathBuf,
@@ -120,23 +122,14 @@ impl Side {
                 side.args.insert(0, "kube-apiserver".into());
                 side.args.push(flag("data-dir", &dir.join("data")));
             }
+            Programs::OursWithSeparateDatastore(keelson) => {
+                side.name = "ours";
+                side.args.insert(0, "kube-apiserver".into());
+                side.start_datastore(keelson, Some("kvstore"), client, peer)?;
+            }
             Programs::Stock { etcd, .. } => {
                 side.name = "stock";
-                let url = |port: u16| format!("http://127.0.0.1:{port}");
-                let mut args = vec![flag("data-dir", &dir.join("data"))];
-                args.extend(
-                    [
-                        format!("--listen-client-urls={}", url(client)),
-                        format!("--advertise-client-urls={}", url(client)),
-                        format!("--listen-peer-urls={}", url(peer)),
-                        format!("--initial-advertise-peer-urls={}", url(peer)),
-                        format!("--initial-cluster=default={}", url(peer)),
-                        "--quota-backend-bytes=8589934592".to_owned(),
-                    ]
-                    .map(OsString::from),
-                );
-                side.children.push(spawn(etcd, &args, &dir.join("etcd.log"))?);
-                side.args.push(format!("--etcd-servers={}", url(client)).into());
+                side.start_datastore(etcd, None, client, peer)?;
                 side.args.push(flag("cert-dir", dir));
             }
         }
@@ -144,9 +137,30 @@ impl Side {
         Ok(side)
     }
 
+    /// Starts a datastore that takes etcd's flags, and points the API server at it.
+    fn start_datastore(&mut self, program: &Path, subcommand: Option<&str>, client: u16, peer: u16) -> io::Result<()> {
+        let url = |port: u16| format!("http://127.0.0.1:{port}");
+        let mut args: Vec<OsString> = subcommand.into_iter().map(OsString::from).collect();
+        args.extend(["--data-dir".into(), self.dir.join("data").into()]);
+        args.extend(
+            [
+                format!("--listen-client-urls={}", url(client)),
+                format!("--advertise-client-urls={}", url(client)),
+                format!("--listen-peer-urls={}", url(peer)),
+                format!("--initial-advertise-peer-urls={}", url(peer)),
+                format!("--initial-cluster=default={}", url(peer)),
+                "--quota-backend-bytes=8589934592".to_owned(),
+            ]
+            .map(OsString::from),
+        );
+        self.children.push(spawn(program, &args, &self.dir.join("etcd.log"))?);
+        self.args.push(format!("--etcd-servers={}", url(client)).into());
+        Ok(())
+    }
+
     fn run(&mut self) -> io::Result<()> {
         let program = match &self.programs {
-            Programs::Ours(program) => program,
+            Programs::Ours(program) | Programs::OursWithSeparateDatastore(program) => program,
             Programs::Stock { apiserver, .. } => apiserver,
         };
         let begin = Instant::now();

@@ -4,6 +4,7 @@
 use crate::Result;
 use crate::connection::{Connection, MERGE_PATCH, STRATEGIC_PATCH, Server, Write};
 use crate::objects;
+use crate::pod_requests::{PodReference, START_EVENTS, STOP_EVENT};
 use crate::stream::{self, after};
 use crate::watches::{self, Watch};
 use ipnet::Ipv4Net;
@@ -28,6 +29,8 @@ const STATUS_PERIOD: Duration = Duration::from_secs(300);
 /// The addresses of pods within the smallest range of a node.
 const HOSTS: std::ops::Range<u32> = 16..128;
 const RETRY: Duration = Duration::from_secs(1);
+/// A kubelet tries a volume again after this time.
+const TOKEN_RETRY: Duration = Duration::from_millis(500);
 
 /// What all hollow nodes share.
 #[derive(Default)]
@@ -36,6 +39,8 @@ pub struct Fleet {
     pub is_stock: bool,
     /// Whether the cluster has the roles of Keelson's components.
     pub impersonates: bool,
+    /// Whether the nodes leave out the extensions of watches that only Keelson has.
+    pub has_plain_watches: bool,
     /// Watches that have not had their first list yet.
     pub opening_watches: AtomicUsize,
     pub renewals: AtomicUsize,
@@ -48,6 +53,9 @@ pub struct Fleet {
     /// Pods that were reported as running, and of these the ones that are gone.
     pub started: AtomicUsize,
     pub ended: AtomicUsize,
+    /// The tokens that pods have got, and the Events that the server has taken.
+    pub tokens: AtomicUsize,
+    pub events: AtomicUsize,
     /// How often a living node saw itself marked as lost.
     pub marked_lost: AtomicUsize,
     /// The time of writes and reads of one object, with their retries.
@@ -269,8 +277,10 @@ impl Node {
     }
 
     fn on_pod(self: &Arc<Self>, line: &str) {
-        let [name, namespace] = ["\"name\":\"", "\"namespace\":\""].map(|mark| after(line, mark).unwrap_or_default());
-        let (path, mut pods) = (format!("/api/v1/namespaces/{namespace}/pods/{name}"), self.pods.lock());
+        let reference = PodReference::from_event(line);
+        let namespace = reference.namespace.as_str();
+        let path = reference.path();
+        let mut pods = self.pods.lock();
         if line.starts_with("{\"type\":\"DELETED") {
             self.fleet
                 .ended
@@ -306,8 +316,7 @@ impl Node {
             if is_running {
                 self.fleet.started.fetch_add(1, Relaxed);
             } else {
-                self.spawn(self.clone().start_pod(path.clone(), name.to_owned(), host))
-                    .detach();
+                self.spawn(self.clone().start_pod(reference.clone(), host)).detach();
             }
         }
         if let Some(pod) = pods
@@ -315,8 +324,7 @@ impl Node {
             .filter(|pod| !pod.is_deleting && line.contains("\"deletionTimestamp\""))
         {
             pod.is_deleting = true;
-            let (node, delete) = (self.clone(), Write::delete(path, &json!({"gracePeriodSeconds": 0})));
-            self.spawn(async move { drop(node.write(delete).await) }).detach();
+            self.spawn(self.clone().stop_pod(reference)).detach();
         }
     }
 
@@ -333,7 +341,40 @@ impl Node {
         })
     }
 
-    async fn start_pod(self: Arc<Self>, path: String, name: String, host: u32) {
+    /// Sends a request once, and counts it if the server takes it.
+    async fn try_write(&self, write: Write, taken: &AtomicUsize) -> bool {
+        match Box::pin(self.connection.write(&write)).await {
+            Ok(response) => {
+                taken.fetch_add(response.is_some().into(), Relaxed);
+                true
+            }
+            Err(error) => {
+                self.fleet.note(&error);
+                false
+            }
+        }
+    }
+
+    async fn stop_pod(self: Arc<Self>, reference: PodReference) {
+        self.try_write(reference.event(&self.name, STOP_EVENT), &self.fleet.events)
+            .await;
+        self.write(Write::delete(reference.path(), &json!({"gracePeriodSeconds": 0})))
+            .await;
+    }
+
+    async fn start_pod(self: Arc<Self>, reference: PodReference, host: u32) {
+        let path = reference.path();
+        // The authorizer may not know of the pod yet, or no longer.
+        while !self.try_write(reference.token_request(), &self.fleet.tokens).await {
+            sleep(TOKEN_RETRY).await;
+            if !self.pods.lock().contains_key(&path) {
+                return;
+            }
+        }
+        for event in START_EVENTS {
+            self.try_write(reference.event(&self.name, event), &self.fleet.events)
+                .await;
+        }
         let address = (self.range.wait().await.network().to_bits() + host).into();
         let status = Write::patch(
             format!("{path}/status"),
@@ -345,7 +386,7 @@ impl Node {
         {
             pod.is_running = true;
             if let Some(times) = &mut *self.fleet.running_at.lock() {
-                times.insert(name, Instant::now());
+                times.insert(reference.name, Instant::now());
             }
             self.fleet.started.fetch_add(1, Relaxed);
         }

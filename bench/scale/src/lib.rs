@@ -12,6 +12,7 @@ mod load;
 pub mod master;
 mod objects;
 pub mod phases;
+mod pod_requests;
 pub mod report;
 mod stream;
 pub mod watches;

@@ -95,14 +95,16 @@ impl Place<'_> {
             path, selector, fields, ..
         } = watch;
         let seconds = rand::random_range(300..600) * duration_factor(selector);
-        let url = format!(
-            "{path}?watch=true&allowWatchBookmarks=true&includeDamaged=true&timeoutSeconds={seconds}&{start}\
-            &fieldSelector={selector}&{FIELDS_PARAMETER}={fields}"
+        let mut url = format!(
+            "{path}?watch=true&allowWatchBookmarks=true&timeoutSeconds={seconds}&{start}&fieldSelector={selector}"
         );
+        if !fleet.has_plain_watches {
+            url.push_str(&format!("&includeDamaged=true&{FIELDS_PARAMETER}={fields}"));
+        }
         // Stock nodes read protobuf, which costs a stock server much less than JSON.
-        let accept = match watch.is_batched {
+        let accept = match watch.is_batched && !fleet.has_plain_watches {
             true => format!("{},{PROTOBUF}", batch::MEDIA_TYPE),
-            false if fleet.is_stock && handler.is_none() => PROTOBUF.into(),
+            false if (fleet.is_stock || fleet.has_plain_watches) && handler.is_none() => PROTOBUF.into(),
             false => JSON.into(),
         };
         let user = if fleet.impersonates { watch.user } else { "" };

@@ -20,6 +20,7 @@ fn a_pod_costs_few_writes_and_each_node_few_bytes() {
         nodes_per_connection: 1,
         copies: 1,
         hold: 0,
+        plain_watches: false,
         skip: vec![Phase::Idle, Phase::Hold, Phase::Loss],
         timeout: 180,
     };
@@ -27,8 +28,10 @@ fn a_pod_costs_few_writes_and_each_node_few_bytes() {
     phases::run(master, &options, &figures).unwrap();
     let record = figures.finish("test", options.nodes, options.pods);
     for (figure, range) in [
-        ("create: writes a pod", 3.0..=10.0),
-        ("roll: writes a pod", 5.0..=25.0),
+        ("create: writes a pod", 6.0..=13.0),
+        ("create: tokens a pod", 1.0..=1.5),
+        ("create: nodes' Events a pod", 3.0..=4.5),
+        ("roll: writes a pod", 9.0..=29.0),
         ("list of a node's pods: objects scanned", 1.0..=40.0),
         // Each change is a batch of its own here, and the policy selects a pod on every node.
         ("replace: bytes to each node for a pod", 100.0..=2000.0),

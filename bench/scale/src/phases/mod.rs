@@ -65,6 +65,9 @@ pub struct Options {
     /// Seconds of the phase `hold`. A silent node is lost after 50
     #[arg(long, default_value_t = 55)]
     pub hold: u64,
+    /// Nodes watch without projections and batches, as a stock kubelet does
+    #[arg(long)]
+    pub plain_watches: bool,
     /// Phases to leave out
     #[arg(long, value_delimiter = ',')]
     pub skip: Vec<Phase>,
@@ -113,6 +116,7 @@ pub fn run(master: Master, options: &Options, figures: &Figures) -> Result<()> {
     let fleet = Fleet {
         is_stock: master.side.as_ref().is_some_and(|side| side.name == "stock"),
         impersonates: master.side.is_none(),
+        has_plain_watches: options.plain_watches,
         ..Fleet::default()
     };
     let mut run = Run {

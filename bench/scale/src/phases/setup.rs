@@ -82,6 +82,12 @@ impl Run<'_> {
         self.figures
             .put("create: writes a pod", (self.writes().await? - writes) / pods);
         self.figures
+            .put("create: tokens a pod", self.fleet.tokens.load(Relaxed) as f64 / pods);
+        self.figures.put(
+            "create: nodes' Events a pod",
+            self.fleet.events.load(Relaxed) as f64 / pods,
+        );
+        self.figures
             .put("create: open watches", self.fleet.current_watches.load(Relaxed) as f64);
         self.put_memory(report::MEMORY)
     }
@@ -94,6 +100,7 @@ impl Run<'_> {
         std::mem::take(&mut self.zones).iter().for_each(|zone| zone.cancel());
         self.fleet = Arc::new(Fleet {
             impersonates: true,
+            has_plain_watches: self.options.plain_watches,
             ..Fleet::default()
         });
         self.figures.clear();
