@@ -6,7 +6,7 @@ use crate::requests::Random;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use std::sync::LazyLock;
 
-/// The length of each pod. An annotation of random text makes up what its other fields leave.
+/// The length of each pod. Two annotations of random text make up what its other fields leave.
 const POD_BYTES: usize = 1024;
 const PODS: u64 = 8192;
 const DEPLOYMENTS: u64 = 400;
@@ -72,6 +72,9 @@ fn pod(number: u64, padding_bytes: usize) -> Vec<u8> {
         field(5, "apps/v1"),
         integer(6, 1),
     ];
+    // Each half is short enough for a length of one byte, so the pod grows by exactly the padding.
+    let padding = hex(&mut Random::new(2 * PODS + number), padding_bytes);
+    let (first_padding, second_padding) = padding.split_at(padding_bytes / 2);
     let metadata = [
         field(1, format!("{replica_set}-{}", hex(&mut random, 5))),
         field(2, format!("{replica_set}-")),
@@ -80,11 +83,8 @@ fn pod(number: u64, padding_bytes: usize) -> Vec<u8> {
         time(8),
         map_entry(11, "app", &app),
         map_entry(11, "pod-template-hash", &template_hash),
-        map_entry(
-            12,
-            "checksum/config",
-            &hex(&mut Random::new(2 * PODS + number), padding_bytes),
-        ),
+        map_entry(12, "checksum/config", first_padding),
+        map_entry(12, "checksum/secret", second_padding),
         message(13, &owner),
     ];
     let requests = [("cpu", "100m"), ("memory", "128Mi")]

@@ -165,7 +165,6 @@ fn settings_that_do_not_fit_together() {
             "--listen-client-http-urls http://foo:1",
             "expected IP in URL for binding",
         ),
-        ("--value-cache-bytes=-2", "--value-cache-bytes must be a size"),
         ("--listen-metrics-urls http://foo:1", "expected IP in URL for binding"),
         (
             "--listen-client-urls http://127.0.0.1:1",
@@ -370,4 +369,11 @@ fn files() {
         assert!(theirs.1.contains(sees), "etcd says of {file:?}: {theirs:?}");
         assert_eq!(ours, theirs, "{file:?}");
     }
+}
+
+#[test]
+fn a_negative_size_of_the_value_cache() {
+    let (code, reason) = outcome(Path::new(OURS), &["--value-cache-bytes=-2".to_owned()], &[]);
+    assert_eq!(code, Some(1));
+    assert!(reason.contains("--value-cache-bytes must be a size"), "{reason}");
 }

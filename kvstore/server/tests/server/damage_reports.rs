@@ -6,8 +6,9 @@ use crate::common::requests::{compaction, create, everything, get, put, txn, wat
 use crate::damaged_files::fill;
 use crate::plain;
 use futures::{StreamExt, TryStreamExt, future::join_all, stream};
-use keelson_kvstore::{Server, archive};
+use keelson_kvstore::{Server, Tuning, archive};
 use keelson_proto::etcdserverpb as pb;
+use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
 use tonic::Status;
@@ -132,6 +133,15 @@ pub async fn wait_for_scrub(server: &Server) {
     wait_until(async || !server.kv().metrics().await.unwrap().contains(NOT_SCRUBBED)).await;
 }
 
+/// Starts a member without a value cache, whose reads would meet no damage, and whose filling could meet it first.
+async fn start_without_value_cache(directory: &Path) -> Server {
+    let mut tuning = Tuning::default();
+    tuning.value_cache_bytes = Some(0);
+    Server::start_with_tuning(ours::options(directory), tuning)
+        .await
+        .unwrap()
+}
+
 /// Checks that every place reports damage, or that none does.
 async fn assert_reports(server: &Server, is_damaged: bool, case: &str) {
     let readiness = plain::get(&ours::url(server), "/readyz").await;
@@ -160,7 +170,7 @@ async fn every_operation_that_meets_damage_fails_and_reports_it() {
     let cases = Operation::ALL.map(async |operation| {
         let case = format!("{operation:?}");
         let copy = files::copy(original.path());
-        let server = Server::start(ours::options(copy.path())).await.unwrap();
+        let server = start_without_value_cache(copy.path()).await;
         wait_for_scrub(&server).await;
         assert_reports(&server, false, &case).await;
 
@@ -178,6 +188,20 @@ async fn every_operation_that_meets_damage_fails_and_reports_it() {
 }
 
 #[tokio::test]
+async fn the_value_cache_serves_whole_values_while_their_table_is_damaged() {
+    let directory = filled_without_copy().await;
+    let server = Server::start(ours::options(directory.path())).await.unwrap();
+    let all_cached = format!("keelson_datastore_value_cache_records {KEYS}\n");
+    wait_until(async || server.kv().metrics().await.unwrap().contains(&all_cached)).await;
+    let before = server.kv().range(everything()).await.unwrap().kvs;
+    Harm::FlipMiddleByte.apply(&files::largest(directory.path(), ".sst"));
+    assert_eq!(server.kv().range(everything()).await.unwrap().kvs, before);
+    assert!(Operation::Hash.run(&server).await.is_err());
+    assert_reports(&server, true, "after a hash").await;
+    server.shutdown().await;
+}
+
+#[tokio::test]
 async fn what_the_scrub_finds_is_repaired_unless_values_are_lost() {
     let with_whole_log = filled().await;
     let without_copy = filled_without_copy().await;
@@ -186,7 +210,7 @@ async fn what_the_scrub_finds_is_repaired_unless_values_are_lost() {
         let original = if file == ".sst" { &without_copy } else { &with_whole_log };
         for harm in [Harm::Delete, Harm::CutInHalf, Harm::ZeroSecondHalf] {
             let copy = files::copy(original.path());
-            let server = Server::start(ours::options(copy.path())).await.unwrap();
+            let server = start_without_value_cache(copy.path()).await;
             server.kv().range(get("key-0")).await.unwrap();
             // The scrub's task is on this test's thread, and its delay begins only when the start has returned.
             harm.apply(&files::largest(copy.path(), file));
