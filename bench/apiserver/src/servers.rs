@@ -97,7 +97,7 @@ impl Side {
                 "--authorization-mode=Node,RBAC",
                 "--service-cluster-ip-range=10.203.0.0/16",
                 "--bind-address=127.0.0.1",
-                "--advertise-address=127.0.0.1",
+                "--advertise-address=192.0.2.1",
             ]
             .map(OsString::from),
         );

@@ -241,7 +241,8 @@ pub fn on(cluster: &mut Cluster, workload: &Workload, filled: &mut Filled, time:
     if cluster.is_ours() {
         cluster.wait_until_quiet()?;
         let response_bytes = (outcome.body_bytes / outcome.calls.max(1)) as usize;
-        floor_per_second = floor::per_second(workload, response_bytes, time / 3, cluster.dir())?;
+        floor_per_second = floor::per_second(workload, response_bytes, time / 3, cluster.dir())
+            .map_err(|error| io::Error::other(format!("the floor: {error}")))?;
     }
     Ok(Sample {
         figures,

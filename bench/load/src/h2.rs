@@ -218,6 +218,11 @@ impl<S: Read + Write> Connection<S> {
                 if self.received_since_refill >= WINDOW_REFILL_BYTES {
                     let increment = (self.received_since_refill as u32).to_be_bytes();
                     frame(&mut self.out, kind::WINDOW_UPDATE, 0, 0, &increment);
+                    // Only a snapshot fills the window of a stream, and it has a connection of its own.
+                    let is_only_stream = self.next_stream == 3;
+                    if is_only_stream && !end {
+                        frame(&mut self.out, kind::WINDOW_UPDATE, 0, stream, &increment);
+                    }
                     self.received_since_refill = 0;
                 }
                 on(Event::Data {

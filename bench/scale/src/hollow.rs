@@ -39,7 +39,7 @@ pub struct Fleet {
     pub is_stock: bool,
     /// Whether the cluster has the roles of Keelson's components.
     pub impersonates: bool,
-    /// Whether the nodes leave out the extensions of watches that only Keelson has.
+    /// Whether the nodes watch as a stock kubelet does, without the extensions that only Keelson has.
     pub has_plain_watches: bool,
     /// Watches that have not had their first list yet.
     pub opening_watches: AtomicUsize,
@@ -200,7 +200,12 @@ impl Node {
     pub async fn watch(self: &Arc<Self>) {
         let mut handlers = [Node::on_pod, Node::on_node].into_iter();
         let is_first = !self.rack.has_common_watches.swap(true, Relaxed);
-        for watch in watches::of_worker(&self.name) {
+        let watches = if self.fleet.has_plain_watches {
+            watches::of_stock_kubelet(&self.name)
+        } else {
+            watches::of_worker(&self.name)
+        };
+        for watch in watches {
             if is_first || watch.selector.ends_with(&self.name) {
                 self.follow(watch, handlers.next()).detach();
             }
@@ -299,7 +304,7 @@ impl Node {
             let mut _watches = vec![share(&self.root_cas, namespace, || {
                 self.follow_root_ca(namespace, is_running)
             })];
-            if line.contains(objects::GUARDED) {
+            if line.contains(objects::GUARDED) && !self.fleet.has_plain_watches {
                 _watches.push(share(&self.rack.peers, namespace, || {
                     self.follow(watches::peers(namespace), None)
                 }));

@@ -91,6 +91,17 @@ pub fn of_worker(node: &str) -> Vec<Watch> {
     ]
 }
 
+/// Returns the watches of a stock kubelet without pods. That of all Services is left out: for 5,000 nodes, its first
+/// lists alone would be tens of gigabytes.
+pub(crate) fn of_stock_kubelet(node: &str) -> Vec<Watch> {
+    vec![
+        pods_of(node, ""),
+        Watch::new("/api/v1/nodes", "").named(node),
+        Watch::new("/apis/storage.k8s.io/v1/csidrivers", ""),
+        Watch::new("/apis/node.k8s.io/v1/runtimeclasses", ""),
+    ]
+}
+
 /// What the kubelet reads in each namespace in which it has a pod, and watches in one of them.
 pub(crate) fn root_ca(namespace: &str) -> Watch {
     Watch::new(format!("/api/v1/namespaces/{namespace}/configmaps"), "").named("kube-root-ca.crt")

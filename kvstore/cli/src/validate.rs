@@ -207,7 +207,7 @@ fn limits(s: &Settings, notices: &mut Vec<Notice>) -> Result<(), String> {
     }
     if s.value_cache_bytes < -1 {
         return Err(format!(
-            "--value-cache-bytes must be a size, 0 for no cache, or -1 for a tenth of the memory (set to {})",
+            "--value-cache-bytes must be a number of bytes, 0 for no cache, or -1 for a tenth of the memory (set to {})",
             s.value_cache_bytes
         ));
     }

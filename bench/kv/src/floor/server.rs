@@ -41,6 +41,19 @@ pub fn tls_config() -> io::Result<Arc<ServerConfig>> {
     Ok(config.into())
 }
 
+/// Completes a TLS handshake, and reads no byte beyond it: a request that had left the socket would wake nobody.
+fn shake_hands(session: &mut ServerConnection, socket: &mut TcpStream) -> io::Result<()> {
+    while session.is_handshaking() {
+        if session.wants_write() {
+            session.write_tls(socket)?;
+        } else if session.read_tls(&mut socket.take(1))? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        session.process_new_packets().map_err(io::Error::other)?;
+    }
+    Ok(())
+}
+
 struct Client {
     socket: TcpStream,
     tls: Option<ServerConnection>,
@@ -96,7 +109,7 @@ impl Client {
             .map_err(io::Error::other)?;
         if let Some(session) = &mut tls {
             session.set_buffer_limit(None);
-            session.complete_io(&mut socket)?;
+            shake_hands(session, &mut socket)?;
         }
         let mut client = Client {
             socket,

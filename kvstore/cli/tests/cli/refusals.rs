@@ -375,5 +375,8 @@ fn files() {
 fn a_negative_size_of_the_value_cache() {
     let (code, reason) = outcome(Path::new(OURS), &["--value-cache-bytes=-2".to_owned()], &[]);
     assert_eq!(code, Some(1));
-    assert!(reason.contains("--value-cache-bytes must be a size"), "{reason}");
+    assert!(
+        reason.contains("--value-cache-bytes must be a number of bytes"),
+        "{reason}"
+    );
 }

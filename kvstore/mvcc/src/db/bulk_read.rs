@@ -158,6 +158,7 @@ impl Db {
         if uncached.is_empty() {
             return Ok(());
         }
+        self.value_cache().count_misses(uncached.len());
         uncached.sort_unstable_by_key(|place| place.wanted.version.rev);
         let seeks = count_seeks(uncached.iter().map(|place| place.wanted.version));
         let useful_threads = match self {

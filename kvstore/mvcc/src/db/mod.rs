@@ -85,10 +85,12 @@ impl Db {
 
     /// The record at a version; `None` if a compaction took it.
     pub fn data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
-        match self.value_cache().get(version.rev) {
-            Some(record) => Ok(Some(record.into())),
-            None => self.uncached_data(version),
+        let cache = self.value_cache();
+        if let Some(record) = cache.get(version.rev) {
+            return Ok(Some(record.into()));
         }
+        cache.count_misses(1);
+        self.uncached_data(version)
     }
 
     /// Returns the record of a key's newest version, and adds it to the value cache if it is not there.
@@ -97,6 +99,7 @@ impl Db {
         if let Some(record) = cache.get(version.rev) {
             return Ok(Some(record.into()));
         }
+        cache.count_misses(1);
         let record = self.uncached_data(version)?;
         Ok(record.inspect(|record| cache.insert(version.rev, record)))
     }
@@ -128,6 +131,7 @@ impl Db {
             .filter(|(_, record)| record.is_none())
             .collect();
         if !uncached.is_empty() {
+            self.value_cache().count_misses(uncached.len());
             uncached.sort_unstable_by_key(|(version, _)| version.rev);
             let mut reader = self.record_reader()?;
             for (version, record) in uncached {

@@ -29,6 +29,8 @@ pub struct ValueCacheUsage {
     /// The memory that the records take, with an estimate of the overhead.
     pub bytes: usize,
     pub limit_bytes: usize,
+    /// The number of records that requests have had to read from the database.
+    pub misses: usize,
 }
 
 struct CachedRecord {
@@ -62,6 +64,7 @@ struct LockedShard(RwLock<Shard>);
 pub struct ValueCache {
     shards: Box<[LockedShard; SHARDS]>,
     limit_bytes: AtomicUsize,
+    misses: AtomicUsize,
     /// The revisions that were replaced last, oldest first.
     replaced: Mutex<VecDeque<Rev>>,
 }
@@ -71,6 +74,7 @@ impl Default for ValueCache {
         ValueCache {
             shards: Box::new(std::array::from_fn(|_| LockedShard::default())),
             limit_bytes: AtomicUsize::new(0),
+            misses: AtomicUsize::new(0),
             replaced: Mutex::default(),
         }
     }
@@ -114,6 +118,7 @@ impl ValueCache {
     pub fn usage(&self) -> ValueCacheUsage {
         let mut usage = ValueCacheUsage {
             limit_bytes: self.limit_bytes(),
+            misses: self.misses.load(Ordering::Relaxed),
             ..ValueCacheUsage::default()
         };
         for LockedShard(shard) in self.shards.iter() {
@@ -122,6 +127,10 @@ impl ValueCache {
             usage.bytes += shard.bytes;
         }
         usage
+    }
+
+    pub fn count_misses(&self, records: usize) {
+        self.misses.fetch_add(records, Ordering::Relaxed);
     }
 
     /// Returns whether a record of this length is small enough to be cached.

@@ -140,3 +140,21 @@ fn an_installed_snapshot_keeps_the_limit_and_asks_for_a_fill() {
     fill(&store);
     assert_eq!(store.value_cache_usage().records, KEYS);
 }
+
+#[test]
+fn each_kind_of_read_counts_the_values_that_are_not_cached() {
+    for (cache_bytes, expected_misses) in [(0, 1 + 2 * KEYS), (AMPLE_BYTES, 0)] {
+        let (store, _disk) = reopened(cache_bytes);
+        fill(&store);
+        let everything = common::range("/", "0");
+        store.point(&common::range(&key(7), "")).unwrap();
+        store.range(&everything).unwrap();
+        let Reading::Pieces(mut listing) = store.read(&everything, 1).unwrap() else {
+            panic!("a long list is read in pieces");
+        };
+        while listing.keys_left() > 0 {
+            listing.next(u64::MAX).unwrap().read().unwrap();
+        }
+        assert_eq!(store.value_cache_usage().misses, expected_misses);
+    }
+}

@@ -123,6 +123,7 @@ fn store(core: &Core, page: &mut Page) {
         float(cache.limit_bytes as u64),
     );
     page.gauge("keelson_datastore_value_cache_records", float(cache.records as u64));
+    page.counter("keelson_datastore_value_cache_misses_total", cache.misses as u64);
     let queued_bytes = store.queued_writes().map_or(0, |queued| queued.bytes);
     page.gauge("keelson_datastore_write_queue_bytes", float(queued_bytes as u64));
     match (store.physical_bytes(), store.live_bytes()) {
