@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 
-/// With up to so many threads, the rest of each write keeps the others busy, and a hand-over only costs.
+/// The largest number of threads with which no write moves. The rest of each write then keeps the other thread busy.
 const UNSPREAD_THREADS_MAX: usize = 2;
 
 /// The writes that one connection has in flight.
@@ -24,7 +24,7 @@ pub(crate) struct WriteInFlight {
 }
 
 impl WritesInFlight {
-    /// Begins to count for a connection whose runtime has so many threads.
+    /// Begins to count for a connection whose runtime has `threads` threads.
     pub(crate) fn new(threads: usize) -> WritesInFlight {
         WritesInFlight {
             count: Arc::default(),

@@ -58,7 +58,7 @@ pub fn build(s: &Settings, data_dir: &Path) -> Result<Options, String> {
 
 /// Returns the member's threads and value cache.
 pub fn tuning(settings: &Settings) -> keelson_kvstore::Tuning {
-    /// By default the value cache may take one part in so many of the memory.
+    /// The default limit of the value cache is the memory divided by this.
     const MEMORY_PARTS: u64 = 10;
     let default_cache_bytes = || crate::memory_limit::memory_limit_bytes().map(|bytes| bytes / MEMORY_PARTS);
     let cache_bytes = u64::try_from(settings.value_cache_bytes)

@@ -7,7 +7,7 @@ use crate::store::Store;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The revisions are divided into so many spans, to find those whose records fit into the cache.
+/// The number of spans into which the revisions are divided, to find those whose records fit into the cache.
 const REVISION_SPANS: usize = 1024;
 /// The number of records that one iterator reads. While it lives, RocksDB cannot delete files.
 const RECORDS_PER_STEP: usize = 256;

@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// One more thread pays off for so many seeks, or for so many records that lie side by side.
+/// The number of seeks, or of records that lie side by side, for which one more thread pays off.
 const SEEKS_PER_THREAD: usize = 64;
 const RECORDS_PER_THREAD: usize = 4096;
-/// Threads take their work in so many portions each, because some parts of the disk are slower than others.
+/// The number of portions in which a thread takes its work. Some parts of the disk are slower than others.
 const PORTIONS_PER_THREAD: usize = 4;
 /// The number of records that are looked up to learn whether the cache holds a whole piece of a list.
 const SAMPLED_RECORDS: usize = 32;

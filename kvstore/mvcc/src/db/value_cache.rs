@@ -19,7 +19,7 @@ const TABLE_BYTES_PER_RECORD: usize = 64;
 const SECOND_CHANCES_MAX: usize = 16;
 /// The number of replaced records that stay for watchers and for the later pages of lists.
 const REPLACED_RECORDS_MAX: usize = 8192;
-/// A small cache keeps fewer of them: one for so many bytes of its limit.
+/// A small cache keeps fewer of them: its limit divided by this.
 const LIMIT_BYTES_PER_REPLACED_RECORD: usize = 16 << 10;
 
 /// The size and the limit of a value cache.
