@@ -46,6 +46,7 @@ mod log;
 pub mod membership;
 mod metrics;
 mod options;
+mod overflow;
 mod peer;
 mod piece_reader;
 mod pieces;

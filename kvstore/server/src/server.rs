@@ -99,7 +99,8 @@ impl Server {
     /// As [`Server::start`], with so many threads that serve clients.
     ///
     /// With 1, everything brief runs on the caller's runtime. With more, Raft and apply have a thread each as well. 0 takes
-    /// the number from `KEELSON_DATASTORE_THREADS`; without that it is 1 on up to two cores, and one for each core above.
+    /// the number from `KEELSON_DATASTORE_THREADS`; without that it is one for each core. On two cores it is 1, and a
+    /// second thread takes half of the connections while the caller's single-threaded runtime is overloaded.
     pub fn start_with_threads(options: Options, serving: usize) -> BoxFuture<'static, Result<Server, Error>> {
         let tuning = Tuning {
             serving_threads: serving,

@@ -3,11 +3,13 @@
 //! Invariant: a thread that serves connections or Raft does nothing that takes long. That goes to [`aside`], or, where a
 //! library does it, to [`Threads::bulk`].
 
+use crate::overflow::Overflow;
 use crate::{Error, status};
+use futures::future::BoxFuture;
 use keelson_net::ThreadPool;
 use keelson_raft::runtime::{Bulky, block_on_with_standby, spawn_blocking};
-use std::sync::LazyLock;
-use tokio::runtime::Handle;
+use std::sync::{Arc, LazyLock};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -50,11 +52,33 @@ pub async fn aside_if<T: Send + 'static>(
     if is_long { aside(work).await } else { Ok(work()) }
 }
 
+/// The threads that serve the connections of a port. By default, that is the current runtime.
+#[derive(Clone, Default)]
+pub struct ConnectionThreads {
+    pool: ThreadPool,
+    overflow: Option<Arc<Overflow>>,
+}
+
+impl From<ThreadPool> for ConnectionThreads {
+    fn from(pool: ThreadPool) -> ConnectionThreads {
+        ConnectionThreads { pool, overflow: None }
+    }
+}
+
+impl ConnectionThreads {
+    pub fn spawn(&self, serving: BoxFuture<'static, ()>) {
+        self.pool.spawn(match self.overflow.clone() {
+            Some(overflow) => Box::pin(overflow.serve(serving)),
+            None => serving,
+        });
+    }
+}
+
 /// By default, everything runs on the runtime of whoever starts it.
 #[derive(Clone, Default)]
 pub struct Threads {
     /// Connections of clients.
-    pub clients: ThreadPool,
+    pub clients: ConnectionThreads,
     /// Raft and the connections of members.
     pub raft: ThreadPool,
     /// Calls whose answers, of any size, tonic or the gateway encode.
@@ -65,7 +89,15 @@ pub struct Threads {
     home: Option<Handle>,
 }
 
-fn serving(asked: usize, variable: Option<String>, cores: usize) -> Result<usize, Error> {
+/// The number of threads that serve clients.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum ServingThreads {
+    Fixed(usize),
+    /// One, and a second while that is overloaded.
+    ByLoad,
+}
+
+fn serving(asked: usize, variable: Option<String>, cores: usize) -> Result<ServingThreads, Error> {
     let asked = match variable.filter(|text| asked == 0 && !text.is_empty()) {
         Some(text) => text
             .parse()
@@ -73,9 +105,9 @@ fn serving(asked: usize, variable: Option<String>, cores: usize) -> Result<usize
         None => asked,
     };
     match asked {
-        0 if cores <= UNSPLIT_CORES_MAX => Ok(1),
-        0 => Ok(cores.min(SERVING_MAX)),
-        1..=SERVING_MAX => Ok(asked),
+        0 if (2..=UNSPLIT_CORES_MAX).contains(&cores) => Ok(ServingThreads::ByLoad),
+        0 => Ok(ServingThreads::Fixed(cores.min(SERVING_MAX))),
+        1..=SERVING_MAX => Ok(ServingThreads::Fixed(asked)),
         _ => Err(Error::Start(format!(
             "{asked} serving threads are too many: give at most {SERVING_MAX}"
         ))),
@@ -85,14 +117,22 @@ fn serving(asked: usize, variable: Option<String>, cores: usize) -> Result<usize
 impl Threads {
     /// See [`crate::Server::start_with_threads`]. The threads also end with the current runtime, as its tasks would.
     pub fn new(asked: usize) -> Result<Threads, Error> {
-        let (count, end) = (
-            serving(asked, std::env::var(VARIABLE).ok(), cores())?,
-            CancellationToken::new(),
-        );
+        let serving = serving(asked, std::env::var(VARIABLE).ok(), cores())?;
+        let count = match serving {
+            ServingThreads::Fixed(count) => count,
+            ServingThreads::ByLoad => 1,
+        };
+        // A runtime with several threads spreads the connections itself.
+        let has_overflow =
+            serving == ServingThreads::ByLoad && Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
+        let end = CancellationToken::new();
         let pool = |name, size| ThreadPool::new(name, size, end.clone());
         let split = usize::from(count > 1);
         let threads = Threads {
-            clients: pool("kv-client", count * split),
+            clients: ConnectionThreads {
+                pool: pool("kv-client", count * split),
+                overflow: has_overflow.then(|| Overflow::new(pool("kv-client", 1))),
+            },
             raft: pool("kv-raft", split).with_block_on(block_on_with_standby),
             bulk: pool("kv-bulk", count),
             end,
@@ -112,8 +152,11 @@ impl Threads {
         at_home.chain(self.pools().map(ThreadPool::tasks)).sum()
     }
 
-    fn pools(&self) -> [&ThreadPool; 3] {
-        [&self.clients, &self.bulk, &self.raft]
+    fn pools(&self) -> impl Iterator<Item = &ThreadPool> {
+        let second_thread = self.clients.overflow.as_deref().map(Overflow::second_thread);
+        second_thread
+            .into_iter()
+            .chain([&self.clients.pool, &self.bulk, &self.raft])
     }
 
     pub fn is_split(&self) -> bool {
@@ -126,7 +169,7 @@ struct EndOnDrop(Threads);
 impl Drop for EndOnDrop {
     fn drop(&mut self) {
         self.0.end.cancel();
-        self.0.pools().into_iter().for_each(ThreadPool::join);
+        self.0.pools().for_each(ThreadPool::join);
     }
 }
 
@@ -157,12 +200,16 @@ mod tests {
 
     #[test]
     fn the_flag_wins_over_the_variable_and_that_over_the_cores() {
+        use ServingThreads::{ByLoad, Fixed};
         let of = |asked, variable: &str, cores| serving(asked, Some(variable.into()), cores).ok();
         assert_eq!(
             [1, 2, 3, 64, 999].map(|cores| of(0, "", cores)),
-            [1, 1, 3, 64, 256].map(Some)
+            [Fixed(1), ByLoad, Fixed(3), Fixed(64), Fixed(256)].map(Some)
         );
-        assert_eq!([of(1, "4", 64), of(0, "4", 2), of(0, "0", 8)], [1, 4, 8].map(Some));
+        assert_eq!(
+            [of(1, "4", 64), of(0, "4", 2), of(0, "0", 8)],
+            [1, 4, 8].map(Fixed).map(Some)
+        );
         assert_eq!([of(257, "", 2), of(0, "many", 2)], [None, None]);
     }
 }

@@ -18,7 +18,7 @@ pub use socket::Bound;
 
 use crate::CallerCheck;
 use crate::http::Split;
-use keelson_net::ThreadPool;
+use crate::threads::ConnectionThreads;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -79,7 +79,7 @@ pub async fn run(
     service: Split,
     limits: ConnectionLimits,
     audience: Audience,
-    threads: ThreadPool,
+    threads: ConnectionThreads,
     stop: CancellationToken,
 ) {
     let tls = bound.wanted.tls.clone().map(offer_http2);

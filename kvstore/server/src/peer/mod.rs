@@ -90,7 +90,7 @@ pub fn serve(
                 split.clone(),
                 limits,
                 audience,
-                core.threads.raft.clone(),
+                core.threads.raft.clone().into(),
                 stop.clone(),
             )
             .boxed(),
