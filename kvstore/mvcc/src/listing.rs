@@ -46,6 +46,11 @@ impl Piece {
             .map_or(Ok(Vec::new()), |db| db.read_listed(&self.wanted))
     }
 
+    /// Like [`Piece::read`], but writes over the first [`Piece::bytes`] bytes of a buffer.
+    pub fn read_into(&self, buffer: &mut [u8]) -> Result<(), StorageError> {
+        (self.db.as_ref()).map_or(Ok(()), |db| db.fill_places(&self.wanted, buffer))
+    }
+
     /// Returns the length of what [`Piece::read`] returns.
     pub fn bytes(&self) -> u64 {
         self.bytes

@@ -6,8 +6,9 @@
 use crate::status;
 use crate::threads::{SHORT_BYTES_MAX, aside};
 use bytes::Bytes;
-use keelson_mvcc::{Listing, Piece, ReadError};
+use keelson_mvcc::{Listing, Piece, ReadError, StorageError};
 use keelson_raft::runtime::{self, JoinHandle};
+use memmap2::{Advice, MmapMut};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -30,7 +31,8 @@ type ReadResult = Result<(Bytes, Duration), ReadError>;
 
 /// The records of a widened piece. Their memory counts until the last byte has been sent.
 struct Window {
-    records: Vec<u8>,
+    /// A mapping returns to the kernel at once. The allocator would keep a freed window, and hand out another.
+    records: MmapMut,
     _permit: SemaphorePermit<'static>,
 }
 
@@ -152,7 +154,7 @@ impl PieceReader {
             let bytes_max = piece.bytes() + permit.num_permits() as u64 * PIECE_BYTES;
             let result = listing.widen(&mut piece, bytes_max).and_then(|()| {
                 let window = Window {
-                    records: piece.read()?,
+                    records: read_into_mapping(&piece)?,
                     _permit: permit,
                 };
                 Ok((Bytes::from_owner(window), began.elapsed()))
@@ -182,4 +184,13 @@ impl PieceReader {
 fn read(piece: &Piece) -> ReadResult {
     let began = Instant::now();
     Ok((piece.read()?.into(), began.elapsed()))
+}
+
+fn read_into_mapping(piece: &Piece) -> Result<MmapMut, StorageError> {
+    let mut records = MmapMut::map_anon(piece.bytes() as usize)
+        .map_err(|error| StorageError(format!("map the memory of a list: {error}")))?;
+    // A kernel without huge pages refuses this, and takes a fault for each small page.
+    let _ = records.advise(Advice::HugePage);
+    piece.read_into(&mut records)?;
+    Ok(records)
 }

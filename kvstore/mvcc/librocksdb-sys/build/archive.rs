@@ -84,9 +84,21 @@ fn shared(source: &Path, target: &str, config: &cc::Build) -> Option<PathBuf> {
     Some(folder)
 }
 
-/// Returns whether the profile optimizes. All profiles that do share one archive, and those that do not share another.
-fn is_optimized() -> bool {
-    std::env::var("OPT_LEVEL").is_ok_and(|level| level != "0")
+/// How much time the compiler spends on RocksDB. All profiles of one kind share an archive.
+#[derive(Clone, Copy, PartialEq)]
+enum Optimization {
+    None,
+    /// Only the files on the paths of reads and writes are optimized well, and only marked functions are inlined.
+    HotFiles,
+    Full,
+}
+
+fn optimization() -> Optimization {
+    match std::env::var("OPT_LEVEL").as_deref() {
+        Ok("0") | Err(_) => Optimization::None,
+        Ok("3") => Optimization::Full,
+        Ok(_) => Optimization::HotFiles,
+    }
 }
 
 fn config(source: &Path, out_dir: &Path, target: &str) -> cc::Build {
@@ -94,12 +106,15 @@ fn config(source: &Path, out_dir: &Path, target: &str) -> cc::Build {
     config
         .cpp(true)
         .std("c++20")
-        .opt_level(if is_optimized() { 2 } else { 0 })
+        .opt_level(if optimization() == Optimization::None { 0 } else { 2 })
         .debug(false)
         .warnings(false)
-        .flag("-w")
+        .flag("-w");
+    if optimization() != Optimization::Full {
         // GCC 10 began to inline functions at -O2 that nobody marked so, which costs a third of the time.
-        .flag_if_supported("-fno-inline-functions")
+        config.flag_if_supported("-fno-inline-functions");
+    }
+    config
         .flag("-include")
         .flag("cstdint")
         .out_dir(out_dir)
@@ -108,7 +123,7 @@ fn config(source: &Path, out_dir: &Path, target: &str) -> cc::Build {
         .include(source)
         .cpp_link_stdlib(None)
         .cargo_metadata(false);
-    if !is_optimized() {
+    if optimization() == Optimization::None {
         // GCC then emits no function for each `std::move`, and collects its garbage less often. That saves a tenth.
         config.flag_if_supported("-ffold-simple-inlines");
         config.flag_if_supported("--param=ggc-min-heapsize=1500000");
@@ -148,7 +163,7 @@ fn compile(config: cc::Build, source: &Path, out_dir: &Path, target: &str) -> Re
     // Checksums read every byte, and compile in seconds.
     let checksums = checksums(config.clone().opt_level(2), source, out_dir, target);
     let (mut hot, mut cold, mut archive) = (config.clone(), config.clone(), config);
-    if is_optimized() {
+    if optimization() == Optimization::HotFiles {
         cold.opt_level(1);
     }
     for piece in pieces::write(source, out_dir)? {

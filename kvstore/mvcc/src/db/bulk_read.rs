@@ -139,8 +139,8 @@ impl Db {
         Ok(response)
     }
 
-    /// Writes the records over `response`, which has exactly their length.
-    fn fill_places(&self, wanted: &[Recorded], mut response: &mut [u8]) -> Result<(), StorageError> {
+    /// Writes the records over the beginning of `response`.
+    pub fn fill_places(&self, wanted: &[Recorded], mut response: &mut [u8]) -> Result<(), StorageError> {
         let mut uncached = Vec::new();
         for recorded in wanted {
             let target = response
