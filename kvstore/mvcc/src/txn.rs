@@ -96,7 +96,7 @@ pub fn put(writer: &mut Writer<'_>, request: &pb::PutRequest) -> Result<pb::PutR
             lease = previous.lease;
         }
     }
-    writer.put(request.key.clone(), value, lease);
+    writer.put(request.key.clone(), value, lease, None);
     let prev_kv = previous.filter(|_| request.prev_kv);
     Ok(pb::PutResponse {
         header: header(writer.revision()),
@@ -148,8 +148,42 @@ fn execute(writer: &mut Writer<'_>, request: &pb::TxnRequest, path: &Path) -> Re
     })
 }
 
+/// Runs the transaction with which an API server creates or updates an object, with one search of the index for its guard
+/// and its put. Returns `None`, and changes nothing, for any other transaction, and for one that does not succeed.
+fn run_guarded_put(writer: &mut Writer<'_>, request: &pb::TxnRequest) -> Option<pb::TxnResponse> {
+    use pb::compare::{CompareResult, CompareTarget, TargetUnion};
+    let ([guard], [operation]) = (&request.compare[..], &request.success[..]) else {
+        return None;
+    };
+    let Some(TargetUnion::ModRevision(mod_revision)) = guard.target_union else {
+        return None;
+    };
+    let Some(Request::RequestPut(put)) = &operation.request else {
+        return None;
+    };
+    let is_equality = guard.target == CompareTarget::Mod as i32 && guard.result == CompareResult::Equal as i32;
+    let is_same_key = guard.key == put.key && guard.range_end.is_empty() && !put.key.is_empty();
+    let needs_previous = put.prev_kv || put.ignore_value || put.ignore_lease;
+    if !is_equality || !is_same_key || needs_previous || check_put(&writer.view(), put).is_err() {
+        return None;
+    }
+    let has_succeeded = writer.put(put.key.clone(), put.value.clone(), put.lease, Some(mod_revision));
+    let response = Some(Response::ResponsePut(pb::PutResponse {
+        header: header(writer.revision()),
+        prev_kv: None,
+    }));
+    has_succeeded.then(|| pb::TxnResponse {
+        header: header(writer.revision()),
+        succeeded: true,
+        responses: vec![pb::ResponseOp { response }],
+    })
+}
+
 /// Runs a transaction; on a refusal nothing has changed.
 pub fn run(writer: &mut Writer<'_>, request: &pb::TxnRequest) -> Result<pb::TxnResponse, ReadError> {
+    if let Some(response) = run_guarded_put(writer, request) {
+        return Ok(response);
+    }
     let view = writer.view();
     let path = decide(&view, request, 0)?;
     check(&view, request, &path)?;

@@ -139,7 +139,8 @@ impl<'a> Writer<'a> {
         self.state.index.get(key)?.at(main - 1).filter(|v| !v.tombstone)
     }
 
-    pub fn put(&mut self, key: Bytes, value: Bytes, lease: i64) {
+    /// Writes a key, unless `guard` differs from its modification revision. Returns whether it did.
+    pub fn put(&mut self, key: Bytes, value: Bytes, lease: i64, guard: Option<i64>) -> bool {
         let rev = self.next_rev();
         // Nothing of this revision is in the index before its first change: what that finds is from before it.
         let earlier = (rev.sub > 0).then(|| self.before(&key, rev.main));
@@ -147,14 +148,17 @@ impl<'a> Writer<'a> {
             rev,
             value_bytes: value.len(),
             lease,
+            guard,
         };
         let changed = self.state.with_upgraded(|state| {
+            let changed = state.index.put(&key, new)?;
             state.note_unpublished(&key);
             if lease != 0 || !seeded!(LeaseKeepsKey) {
                 state.leases.attach(&key, lease);
             }
-            state.index.put(&key, new)
+            Some(changed)
         });
+        let Some(changed) = changed else { return false };
         let previous = earlier.unwrap_or(changed.previous);
         let kv = KeyValue {
             key,
@@ -170,6 +174,7 @@ impl<'a> Writer<'a> {
             self.db.value_cache().mark_replaced(replaced.rev);
         }
         self.db.value_cache().insert(rev, &self.record);
+        true
     }
 
     /// True: there was such a key.

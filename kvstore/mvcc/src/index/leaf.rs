@@ -37,6 +37,8 @@ pub struct NewVersion {
     pub rev: Rev,
     pub value_bytes: usize,
     pub lease: i64,
+    /// The revision at which the key must have been changed last, if that is a condition. With 0 it must not exist.
+    pub guard: Option<i64>,
 }
 
 impl NewVersion {
@@ -165,12 +167,16 @@ impl Leaf {
         self.entries.insert(at, entry);
     }
 
-    /// Also tells by how much the weight changes.
-    pub fn put(&mut self, key: &[u8], new: &NewVersion) -> (Changed, Weight) {
+    /// Also tells by how much the weight changes. Returns `None`, and changes nothing, if the guard does not hold.
+    pub fn put(&mut self, key: &[u8], new: &NewVersion) -> Option<(Changed, Weight)> {
         let found = self.find(key);
         let entry = found.ok().and_then(|at| self.entries.get_mut(at));
         let before = entry.as_ref().map_or_else(Weight::default, |e| e.weight());
         let previous = entry.as_ref().filter(|e| e.is_live()).map(|e| e.latest());
+        let mod_revision = previous.map_or(0, |previous| previous.rev.main);
+        if new.guard.is_some_and(|guard| guard != mod_revision) {
+            return None;
+        }
         let (create, version) = match &entry {
             Some(entry) if entry.is_live() => (entry.create, entry.version + 1),
             _ => (new.rev.main, 1),
@@ -185,7 +191,7 @@ impl Leaf {
             create,
             version,
         };
-        (changed, Weight::of_record(recorded.bytes) - before)
+        Some((changed, Weight::of_record(recorded.bytes) - before))
     }
 
     /// Marks a live key deleted; `None` when there is nothing to delete. Also tells by how much the weight changes.

@@ -51,7 +51,8 @@ impl KeyIndex {
         self.root.weight().keys as usize
     }
 
-    pub fn put(&mut self, key: &[u8], new: NewVersion) -> Changed {
+    /// Adds a version of a key. Returns `None`, and changes nothing, if its guard does not hold.
+    pub fn put(&mut self, key: &[u8], new: NewVersion) -> Option<Changed> {
         self.change(key, &Change::Put(new))
     }
 
@@ -72,12 +73,12 @@ impl KeyIndex {
         );
     }
 
-    fn change(&mut self, key: &[u8], change: &Change) -> Changed {
-        let (changed, _, split) = self.root.change(key, change);
+    fn change(&mut self, key: &[u8], change: &Change) -> Option<Changed> {
+        let (changed, _, split) = self.root.change(key, change)?;
         if let Some(split) = split {
             self.root.grow(split);
         }
-        changed
+        Some(changed)
     }
 
     fn remove(&mut self, key: &[u8]) {

@@ -71,12 +71,12 @@ impl Node {
     }
 
     /// Applies a change; also tells by how much the weight changed, and what split off: the upper part of a node that
-    /// became too large.
-    pub fn change(&mut self, key: &[u8], change: &Change) -> (Changed, Weight, Option<Child>) {
+    /// became too large. Returns `None` if the guard of a put does not hold.
+    pub fn change(&mut self, key: &[u8], change: &Change) -> Option<(Changed, Weight, Option<Child>)> {
         match self {
             Node::Leaf(leaf) => {
                 let (changed, delta) = match *change {
-                    Change::Put(ref new) => leaf.put(key, new),
+                    Change::Put(ref new) => leaf.put(key, new)?,
                     Change::Load {
                         change,
                         create,
@@ -98,18 +98,18 @@ impl Node {
                         node: Node::Leaf(upper),
                     }
                 });
-                (changed, delta, split)
+                Some((changed, delta, split))
             }
             Node::Inner(children) => {
                 let at = child_of(children, key);
                 let child = &mut children[at];
-                let (changed, delta, split) = child.node.change(key, change);
+                let (changed, delta, split) = child.node.change(key, change)?;
                 child.weight += delta;
                 if let Some(upper) = split {
                     child.weight -= upper.weight;
                     children.insert(at + 1, upper);
                 }
-                (changed, delta, split_inner(children, at + 1))
+                Some((changed, delta, split_inner(children, at + 1)))
             }
         }
     }

@@ -28,6 +28,7 @@ fn new(main: i64) -> NewVersion {
         rev: Rev::new(main, 0),
         value_bytes: main as usize % 300,
         lease: 0,
+        guard: None,
     }
 }
 
@@ -160,7 +161,7 @@ proptest! {
 fn versions_and_creation_start_over_after_a_deletion() {
     let mut index = KeyIndex::default();
     assert_eq!(
-        index.put(b"a", new(2)),
+        index.put(b"a", new(2)).unwrap(),
         Changed {
             previous: None,
             create: 2,
@@ -172,7 +173,7 @@ fn versions_and_creation_start_over_after_a_deletion() {
         tombstone: false,
     };
     assert_eq!(
-        index.put(b"a", new(3)),
+        index.put(b"a", new(3)).unwrap(),
         Changed {
             previous: Some(first),
             create: 2,
@@ -182,7 +183,7 @@ fn versions_and_creation_start_over_after_a_deletion() {
     assert!(index.tombstone(b"a", Rev::new(4, 0)).is_some());
     assert!(index.tombstone(b"a", Rev::new(5, 0)).is_none());
     assert_eq!(
-        index.put(b"a", new(6)),
+        index.put(b"a", new(6)).unwrap(),
         Changed {
             previous: None,
             create: 6,

@@ -7,6 +7,7 @@ mod c_header;
 mod cluster;
 mod common;
 mod dump;
+mod guarded_put;
 mod listing;
 mod long;
 mod model;
