@@ -43,6 +43,7 @@ impl Permit<'_> {
     /// Runs the request's handler in its tenant's lane and within its timeout, and paces the response.
     pub async fn run(mut self, handler: RequestFuture<Response<Body>>) -> Result<Response<Body>, ApiError> {
         let is_long_list = self.is_long_list();
+        let kept_seats = seeded!(ResetKeepsSeat).then(|| std::mem::ManuallyDrop::new(self.seats.take()));
         // The tenant's lane limits a heavy request. If it kept its seats, the other users of its level would wait for it.
         let release_seats = || {
             if !is_long_list {
@@ -58,6 +59,7 @@ impl Permit<'_> {
             }
             None => running.await?,
         };
+        drop(kept_seats.map(std::mem::ManuallyDrop::into_inner));
         Ok(self.flow_control.pacer.pace(response, self.seats))
     }
 }

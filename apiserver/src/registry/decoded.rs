@@ -37,6 +37,15 @@ impl Default for DecodedObjects {
 impl DecodedObjects {
     /// Returns the tree of an object. All callers must name the same version of its kind.
     pub(super) fn tree(&self, kind: &Kind, object: &Arc<Object>) -> Result<Arc<Value>, ApiError> {
+        if seeded!(AdmissionFactsStale) {
+            let mut trees = self
+                .slots
+                .iter()
+                .filter_map(|slot| Some(slot.lock().as_ref()?.tree.clone()));
+            if let Some(tree) = trees.find(|tree| tree["metadata"]["uid"] == object.meta.uid.as_str()) {
+                return Ok(tree);
+            }
+        }
         let slot = &self.slots[object.revision as usize % SLOTS];
         if let Some(decoded) = &*slot.lock()
             && decoded.source.as_ptr() == Arc::as_ptr(object)

@@ -217,6 +217,34 @@ async fn hanging_requests_delay_and_overflow_only_their_own_flow() {
     assert_eq!(metric(&c, "current_executing_seats", "tenants").await, 0);
 }
 
+/// With more than two threads, concurrent writes leave the task of their connection.
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn reset_writes_of_one_connection_free_their_seats() {
+    use hyper_util::rt::{TokioExecutor, TokioIo};
+    const WRITES: usize = 4;
+    let cluster = with_seats(200).await;
+    let stream = TokioIo::new(super::tls::connect(&cluster, "admin", "h2").await);
+    let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream);
+    let (mut sender, connection) = handshake.await.unwrap();
+    tokio::spawn(connection);
+    for _ in 0..2 {
+        let mut resets = Vec::new();
+        for _ in 0..WRITES {
+            // A body that fails makes the client reset its stream.
+            let (reset, is_reset) = oneshot::channel::<hyper::body::Frame<Bytes>>();
+            let request = Request::post("https://localhost/apis/authentication.k8s.io/v1/selfsubjectreviews")
+                .header("content-type", JSON)
+                .header("impersonate-user", "jane")
+                .body(StreamBody::new(is_reset.into_stream()));
+            tokio::spawn(sender.send_request(request.unwrap()));
+            resets.push(reset);
+        }
+        reaches(&cluster, "current_executing_seats", "global-default", WRITES).await;
+        drop(resets);
+        reaches(&cluster, "current_executing_seats", "global-default", 0).await;
+    }
+}
+
 #[tokio::test]
 async fn a_level_borrows_up_to_its_limit_and_gives_back() {
     let c = with_seats(200).await;

@@ -311,3 +311,34 @@ async fn a_changed_account_or_priority_class_binds_the_next_pod() {
         user.delete(&format!("{CLASSES}/urgent")).await.ok();
     }
 }
+
+#[tokio::test]
+async fn only_the_event_of_a_workers_own_cached_pod_needs_no_read() {
+    let cluster = Cluster::start().await;
+    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let server = cluster.server_with(store.clone(), super::workers::as_up_does);
+    let server = server.await.unwrap();
+    let admin = User(server.transport("admin", &["system:masters"]));
+    let worker = super::harness::node_of(&server, "worker");
+    let account = json!({"metadata": {"name": "default"}});
+    admin.post("/api/v1/namespaces/default/serviceaccounts", account).await;
+    for (name, node, names_uid, code, is_read) in [
+        ("own", "worker", true, 201, false),
+        ("own-without-uid", "worker", false, 201, true),
+        ("foreign", "master", true, 403, true),
+    ] {
+        let mut pod = pod(name, json!({}));
+        pod["spec"]["nodeName"] = node.into();
+        let uid = admin.create(PODS, pod).await["metadata"]["uid"].take();
+        // After a list, the cache has the pod.
+        admin.get(PODS).await.ok();
+        store.1.lock().clear();
+        let subject = json!({"kind": "Pod", "namespace": "default", "name": name, "uid": names_uid.then_some(uid)});
+        let event = json!({"metadata": {"name": name}, "involvedObject": subject, "source": {"host": "worker"}});
+        let response = worker.post("/api/v1/namespaces/default/events", event).await;
+        assert_eq!(response.code, code, "{name}: {}", response.text());
+        let key = format!("/pods/default/{name}");
+        let was_read = store.1.lock().iter().any(|read| read.ends_with(key.as_bytes()));
+        assert_eq!(was_read, is_read, "{name}");
+    }
+}

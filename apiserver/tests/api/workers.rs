@@ -10,7 +10,7 @@ const OWN: &str = "/api/v1/nodes/worker";
 const VOLUMES: &str = "/api/v1/persistentvolumes";
 const ADMINISTRATORS: &str = "example:admins";
 
-fn as_up_does(options: &mut Options) {
+pub fn as_up_does(options: &mut Options) {
     options.access.administrators = Some(ADMINISTRATORS.into());
     options.access.workers = Some(Workers {
         own_node: "master".into(),

@@ -73,6 +73,18 @@ fn directed_tests_catch_the_bugs_that_the_gate_leaves_out() {
                 "-p keelson-kvstore --lib",
                 "lease::tests::no_lease_expires_while_the_disk_stalls",
             ),
+            Bug::EvictedBeforeWritten | Bug::ScanSkipsQueue => (
+                "-p keelson-mvcc --test store",
+                "write_queue::queued_records_are_read_and_scanned_without_the_value_cache",
+            ),
+            Bug::AdmissionFactsStale => (
+                "-p keelson-apiserver --test api",
+                "shortcuts::a_changed_account_or_priority_class_binds_the_next_pod",
+            ),
+            Bug::ResetKeepsSeat => (
+                "-p keelson-apiserver --test api",
+                "fairness::reset_writes_of_one_connection_free_their_seats",
+            ),
             _ => panic!("{bug:?} has no directed test"),
         };
         assert!(

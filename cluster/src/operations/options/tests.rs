@@ -105,3 +105,15 @@ fn a_file_that_a_start_creates_does_not_prevent_a_restart() {
     }
     check_restart(&layout, &state).unwrap();
 }
+
+#[test]
+fn the_value_cache_is_small_unless_an_etcd_arg_sizes_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_, mut state) = control_plane_node(directory.path());
+    let cache_bytes = |state: &_| super::datastore::tuning(state).unwrap().value_cache_bytes;
+    assert_eq!(cache_bytes(&state), Some(1 << 20));
+    for bytes in [0, 64 << 20] {
+        state.master.etcd_arg = vec![format!("value-cache-bytes={bytes}")];
+        assert_eq!(cache_bytes(&state), Some(bytes));
+    }
+}

@@ -175,7 +175,11 @@ impl Db {
             wants_more = visit(version, value)?;
             Ok(wants_more)
         })?;
-        if wants_more { queued.scan(from, visit) } else { Ok(()) }
+        if wants_more && !seeded!(ScanSkipsQueue) {
+            queued.scan(from, visit)
+        } else {
+            Ok(())
+        }
     }
 
     /// All of a column family, in order.

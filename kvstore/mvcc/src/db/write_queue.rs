@@ -125,7 +125,7 @@ impl WriteQueue {
 
     /// Returns the record of a version, if that waits here.
     pub fn record(&self, rev: Rev) -> Option<Bytes> {
-        if self.is_empty() {
+        if self.is_empty() || seeded!(EvictedBeforeWritten) {
             return None;
         }
         let contents = self.contents.lock();

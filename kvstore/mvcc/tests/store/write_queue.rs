@@ -59,6 +59,7 @@ fn read_everything(store: &Arc<Store>) -> impl PartialEq + use<> {
         for event in caught.revisions.iter().flat_map(|revision| &revision.events) {
             events.push(event.to_proto());
         }
+        assert!(caught.next > next);
         next = caught.next;
     }
     let mut dump = store.dump();
@@ -105,6 +106,22 @@ proptest! {
         prop_assert_eq!(queuing.queued_writes(), None);
         prop_assert!(read_everything(&plain) == read_everything(&queuing));
     }
+}
+
+#[test]
+fn queued_records_are_read_and_scanned_without_the_value_cache() {
+    let dir = common::tempdir();
+    let plain = Store::open_in_memory(&MemoryDisk::default()).unwrap();
+    let queuing = common::open(dir.path());
+    queuing.set_value_cache_bytes(0);
+    // The large value pushes the earlier revisions out of the event ring.
+    for (key, value_bytes) in [("/0", 10), ("/1", 10), ("/2", 5 << 20), ("/3", 10)] {
+        let command = put(key, vec![1; value_bytes], 0);
+        apply(&plain, &command);
+        apply(&queuing, &command);
+        queuing.set_queues_writes(true);
+    }
+    assert!(read_everything(&plain) == read_everything(&queuing));
 }
 
 #[test]
