@@ -14,6 +14,8 @@ KEELSON_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 . "$KEELSON_ROOT/cluster/scripts/tools.sh"
 # shellcheck source=cluster/scripts/phases.sh
 . "$KEELSON_ROOT/cluster/scripts/phases.sh"
+# shellcheck source=cluster/scripts/published.sh
+. "$KEELSON_ROOT/cluster/scripts/published.sh"
 
 # The directory of what is downloaded or built once, for every clone and profile.
 export KEELSON_CACHE=${KEELSON_CACHE:-${XDG_CACHE_HOME:-$build_user_home/.cache}/keelson}
@@ -52,18 +54,13 @@ need_binary() {
   [ -x "$KEELSON_BINARY" ] || die "cargo left no binary at $KEELSON_BINARY"
 }
 
-# need_binary_containing LIBRARIES [COMPILER OPTION]...: like `need_binary`, but these system libraries are linked statically.
-# Only the last crate is compiled again. The others ask for shared libraries, so the linker must find the static ones first.
-need_binary_containing() {
-  local library directory
-  KEELSON_TARGET=$(target_folder)
-  directory=$KEELSON_TARGET/static-$(cksum <<<"$1" | cut -d ' ' -f 1)
-  as_build_user mkdir -p "$directory"
-  for library in $1; do
-    as_build_user ln -sf "$(c++ -print-file-name="$library")" "$directory"
-  done
-  run_cargo rustc --release --locked -p keelson --bin keelson -- -L "native=$directory" "${@:2}" || die "keelson did not compile"
-  KEELSON_BINARY=$KEELSON_TARGET/release/keelson
+# Sets KEELSON_BINARY to the binary that a benchmark measures: the one that KEELSON_BIN names, or else a release build.
+need_measured_binary() {
+  if [ -n "${KEELSON_BIN:-}" ]; then
+    KEELSON_BINARY=$(realpath -e "$(command -v "$KEELSON_BIN")") || die "KEELSON_BIN names $KEELSON_BIN, which is no program"
+  else
+    need_binary
+  fi
 }
 
 # The peers that the default part of the tests needs.

@@ -12,7 +12,7 @@ trap 'rm -rf "$work"' EXIT
 
 build_static_binary() {
   need_cargo
-  need_binary_containing "libc.a libm.a libdl.a libpthread.a librt.a libutil.a libstdc++.a" -C target-feature=+crt-static
+  need_published_binary "libc.a libm.a libdl.a libpthread.a librt.a libutil.a libstdc++.a" -C target-feature=+crt-static
   KEELSON_STATIC_BINARY=$KEELSON_BINARY
   [[ $(readelf --dynamic "$KEELSON_STATIC_BINARY") != *NEEDED* ]] || die "the binary still needs shared libraries"
 }

@@ -16,7 +16,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     # The oldest supported system, so that the program runs with its C library.
     container: rust:1.95-bookworm
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
       - name: Build

@@ -7,8 +7,6 @@ use std::process::Command;
 
 /// How a script of `bench/` gets the binary that it runs.
 enum Binary {
-    /// The script compiles it with `--release`.
-    Built,
     /// The user names it with this flag.
     Flag(&'static str),
     /// The user names it with `KEELSON_BIN`.
@@ -19,7 +17,7 @@ enum Binary {
 
 /// Every script of the benchmarks.
 const SCRIPTS: &[(&str, Binary)] = &[
-    ("apiserver/run", Binary::Built),
+    ("apiserver/run", Binary::Variable),
     ("apiserver/tenants", Binary::NotMeasured),
     ("cluster/churn", Binary::Flag("--binary")),
     ("cluster/run", Binary::Flag("--keelson")),
@@ -29,11 +27,11 @@ const SCRIPTS: &[(&str, Binary)] = &[
     ("conformance/registry", Binary::NotMeasured),
     ("conformance/run", Binary::NotMeasured),
     ("console/run", Binary::Flag("--keelson")),
-    ("controllers/run", Binary::Built),
+    ("controllers/run", Binary::Variable),
     ("ingress/build-suite", Binary::NotMeasured),
     ("ingress/conformance", Binary::NotMeasured),
     ("ingress/run", Binary::Flag("--keelson")),
-    ("kv/run", Binary::Built),
+    ("kv/run", Binary::Variable),
     ("monitoring/idle", Binary::Variable),
     ("monitoring/run", Binary::NotMeasured),
     ("network/run", Binary::Flag("--keelson")),
@@ -41,11 +39,13 @@ const SCRIPTS: &[(&str, Binary)] = &[
     ("scale/failover", Binary::Variable),
     ("scale/run", Binary::Variable),
     ("scale/workers", Binary::Flag("--keelson")),
-    ("scheduler/run", Binary::Built),
+    ("scheduler/run", Binary::Variable),
     ("test-clusters/operators", Binary::NotMeasured),
     ("test-clusters/rootless", Binary::Flag("--keelson")),
     ("test-clusters/run", Binary::Flag("--keelson")),
     ("test-clusters/specs", Binary::NotMeasured),
+    ("training/cluster", Binary::NotMeasured),
+    ("training/run", Binary::NotMeasured),
 ];
 
 fn bench_directory() -> PathBuf {
@@ -75,11 +75,6 @@ fn every_benchmark_refuses_the_binary_of_the_tests() {
         command.arg("60").arg(&script);
         match binary {
             Binary::NotMeasured => continue,
-            Binary::Built => {
-                let text = std::fs::read_to_string(&script).unwrap();
-                assert!(text.contains("cargo build --release"), "{name}");
-                continue;
-            }
             Binary::Flag(flag) => command.args([flag, env!("CARGO_BIN_EXE_keelson")]),
             Binary::Variable => command.env("KEELSON_BIN", env!("CARGO_BIN_EXE_keelson")),
         };

@@ -31,10 +31,10 @@ struct Args {
     #[arg(long)]
     ours: PathBuf,
     /// The real kube-apiserver
-    #[arg(long)]
+    #[arg(long, default_value = "kube-apiserver")]
     apiserver: PathBuf,
     /// The real etcd
-    #[arg(long)]
+    #[arg(long, default_value = "etcd")]
     etcd: PathBuf,
     /// Only these workloads; `*` stands for anything
     #[arg(long, value_delimiter = ',')]
@@ -123,7 +123,8 @@ fn run(args: &Args) -> io::Result<()> {
         ("etcd", args.etcd.as_path()),
         ("stock", args.apiserver.as_path()),
     ];
-    let machine = Machine::look(programs.into_iter(), &parent)?;
+    let is_used = |(name, _): &(&str, _)| *name == "ours" || args.side.as_deref() != Some("ours");
+    let machine = Machine::look(programs.into_iter().filter(is_used), &parent)?;
     println!(
         "{}\n{rounds} rounds of {seconds} s a side, {} pods",
         machine.lines(),

@@ -18,6 +18,8 @@ const ADMIN: &str = "bench-admin";
 /// The token of a kubelet, and the name of its node.
 pub const KUBELET: &str = "kubelet-token";
 pub const NODE: &str = "node-000";
+/// The flag that makes one of our components speak the version of the stock programs.
+pub const NEWEST_VERSION_FLAG: &str = "--emulated-version=1.37";
 
 #[derive(Clone, Debug)]
 pub enum Programs {
@@ -119,12 +121,14 @@ impl Side {
         match programs {
             Programs::Ours(_) => {
                 side.name = "ours";
-                side.args.insert(0, "kube-apiserver".into());
+                side.args
+                    .splice(..0, ["kube-apiserver", NEWEST_VERSION_FLAG].map(OsString::from));
                 side.args.push(flag("data-dir", &dir.join("data")));
             }
             Programs::OursWithSeparateDatastore(keelson) => {
                 side.name = "ours";
-                side.args.insert(0, "kube-apiserver".into());
+                side.args
+                    .splice(..0, ["kube-apiserver", NEWEST_VERSION_FLAG].map(OsString::from));
                 side.start_datastore(keelson, Some("kvstore"), client, peer)?;
             }
             Programs::Stock { etcd, .. } => {

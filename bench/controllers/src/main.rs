@@ -8,8 +8,8 @@ mod workloads;
 
 use clap::{Parser, ValueEnum};
 use keelson_bench_apiserver::pki::Keys;
-use keelson_bench_apiserver::servers::{Programs, Side};
-use keelson_bench_load::figures::short;
+use keelson_bench_apiserver::servers::{NEWEST_VERSION_FLAG, Programs, Side};
+use keelson_bench_load::figures::{median, short};
 use keelson_print::{eprintln, println};
 use manager::{Manager, Sample};
 use std::io;
@@ -44,6 +44,9 @@ struct Args {
     /// Objects in the namespace, and dependents
     #[arg(long, default_value_t = 10_000)]
     objects: u64,
+    /// The sides take turns this often; the table shows medians
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
 }
 
 fn main() -> ExitCode {
@@ -63,10 +66,16 @@ fn compare(args: &Args) -> io::Result<()> {
     );
     println!("{:<10}{}", "", " |     ours    stock  ratio".repeat(3));
     for workload in &args.only {
-        let ours = measure(args, *workload, Command::new(&args.ours).arg("kube-controller-manager"))?;
-        let stock = measure(args, *workload, &mut Command::new(&args.stock))?;
-        let column = |of: fn(&Sample) -> f64| {
-            let (ours, stock) = (of(&ours), of(&stock));
+        let mut ours = Vec::new();
+        let mut stock = Vec::new();
+        for _ in 0..args.rounds {
+            let subcommand = ["kube-controller-manager", NEWEST_VERSION_FLAG];
+            ours.push(measure(args, *workload, Command::new(&args.ours).args(subcommand))?);
+            stock.push(measure(args, *workload, &mut Command::new(&args.stock))?);
+        }
+        let column = |figure: fn(&Sample) -> f64| {
+            let ours = median(ours.iter().map(figure));
+            let stock = median(stock.iter().map(figure));
             format!("{:>8} {:>8} {:>5}x", short(ours), short(stock), short(stock / ours))
         };
         let columns = [

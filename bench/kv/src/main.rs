@@ -54,7 +54,7 @@ struct Args {
     #[arg(long)]
     ours: PathBuf,
     /// The real etcd
-    #[arg(long)]
+    #[arg(long, default_value = "etcd")]
     etcd: PathBuf,
     /// Only these workloads; `*` stands for anything
     #[arg(long, value_delimiter = ',')]

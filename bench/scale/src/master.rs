@@ -5,7 +5,7 @@ use crate::connection::Server;
 use crate::copies::{self, NODE_PREFIX, POD_RANGE};
 use crate::phases::Options;
 use keelson_bench_apiserver::pki::Keys;
-pub use keelson_bench_apiserver::servers::Programs;
+pub use keelson_bench_apiserver::servers::{NEWEST_VERSION_FLAG, Programs};
 use keelson_bench_apiserver::servers::{Side, spawn};
 use keelson_bench_load::process::{self, Usage};
 use std::ffi::OsString;

@@ -9,7 +9,7 @@ mod workloads;
 
 use clap::{Parser, ValueEnum};
 use keelson_bench_apiserver::pki::Keys;
-use keelson_bench_apiserver::servers::Programs;
+use keelson_bench_apiserver::servers::{NEWEST_VERSION_FLAG, Programs};
 use keelson_bench_load::figures::{median, short};
 use keelson_print::{eprintln, println};
 use std::io;
@@ -114,7 +114,7 @@ fn compare(args: &Args, row: Row, nodes: u64) -> io::Result<()> {
             args,
             row,
             nodes,
-            Command::new(&args.ours).arg("kube-scheduler"),
+            Command::new(&args.ours).args(["kube-scheduler", NEWEST_VERSION_FLAG]),
         )?);
         if nodes <= args.stock_nodes_max {
             stock.push(measure(args, row, nodes, &mut Command::new(&args.stock))?);

@@ -25,7 +25,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 /// What a scheduler watches.
 const KINDS: &str = "Node Pod Namespace Service ReplicationController ReplicaSet StatefulSet PodDisruptionBudget \
     PersistentVolume PersistentVolumeClaim StorageClass CSINode CSIDriver CSIStorageCapacity VolumeAttachment \
-    DeviceClass ResourceClaim ResourceSlice";
+    DeviceClass DeviceTaintRule ResourceClaim ResourceSlice";
 const OBJECTS_PER_CHUNK: u64 = 100;
 /// Running pods share their labels in groups of this size, as the pods of a Deployment do.
 const REPLICAS: u64 = 100;

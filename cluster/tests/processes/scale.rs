@@ -1,14 +1,14 @@
 //! The counts of `bench/scale` that decide how large a cluster can be. None of them is a time.
 
-use keelson_bench_scale::master::{Master, Programs};
+use keelson_bench_scale::master::{Master, NEWEST_VERSION_FLAG, Programs};
 use keelson_bench_scale::phases::{self, Options, Phase};
 use keelson_bench_scale::report::Figures;
 
 #[test]
 fn a_pod_costs_few_writes_and_each_node_few_bytes() {
     let (dir, keelson) = (tempfile::tempdir().unwrap(), env!("CARGO_BIN_EXE_keelson"));
-    let [manager, scheduler] =
-        ["kube-controller-manager", "kube-scheduler"].map(|name| vec![keelson.into(), name.into()]);
+    let [manager, scheduler] = ["kube-controller-manager", "kube-scheduler"]
+        .map(|name| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()]);
     let master = Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, dir.path()).unwrap();
     let options = Options {
         nodes: 20,
