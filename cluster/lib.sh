@@ -59,7 +59,7 @@ need_measured_binary() {
   if [ -n "${KEELSON_BIN:-}" ]; then
     KEELSON_BINARY=$(realpath -e "$(command -v "$KEELSON_BIN")") || die "KEELSON_BIN names $KEELSON_BIN, which is no program"
   else
-    need_binary
+    need_binary release
   fi
 }
 

@@ -7,8 +7,13 @@ use keelson_upstream::{Features, KubernetesVersion};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Returns the objects of every stored kind without their resourceVersions. Leases change by themselves.
+const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
+const WIDGETS_API_SERVICE: &str = "v1.example.com";
+
+/// Returns the objects of every stored kind without their resourceVersions. Leases change by themselves, and the API
+/// server may register a restored definition anew.
 async fn all_objects(api: &Api) -> BTreeMap<String, Value> {
+    api.wait_for(API_SERVICES, WIDGETS_API_SERVICE, Value::is_object).await;
     let features = Features::new(KubernetesVersion::NEWEST);
     let kinds = keelson_kinds::served(&features).filter(|kind| kind.is_stored() && kind.plural != "leases");
     let paths = kinds.map(|kind| {
@@ -29,6 +34,7 @@ async fn all_objects(api: &Api) -> BTreeMap<String, Value> {
             );
         }
     }
+    objects.remove(&format!("{API_SERVICES} /{WIDGETS_API_SERVICE}"));
     objects
 }
 
@@ -41,12 +47,7 @@ fn service(name: &str, number: u16) -> Value {
 async fn a_reset_restores_every_object_past_finalizers_and_webhooks() {
     let (cluster, api) = start("--controllers none");
     api.define_widgets().await;
-    api.wait_for(
-        "/apis/apiregistration.k8s.io/v1/apiservices",
-        "v1.example.com",
-        Value::is_object,
-    )
-    .await;
+    api.wait_for(API_SERVICES, WIDGETS_API_SERVICE, Value::is_object).await;
     api.create(WIDGETS, widget("kept")).await;
     api.create(SERVICES, service("kept", 20)).await;
     for name in ["changed", "deleted", "replaced", "untouched"] {
