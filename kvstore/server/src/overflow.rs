@@ -3,7 +3,7 @@
 //! A request that is served on Raft's thread needs no hand-over, so it is answered sooner. That is given up only while
 //! the thread uses a whole core. A thread that merely waits for a busy machine would gain nothing from another one.
 //!
-//! A connection moves as a future. Its socket and timers stay registered with the first thread, which wakes it.
+//! A connection moves as a future. Its socket stays registered with the first thread, which wakes it.
 
 use futures::future::BoxFuture;
 use keelson_net::ThreadPool;
@@ -142,7 +142,11 @@ impl Overflow {
     }
 
     /// Serves a connection to its end. It must be called on the first thread.
-    pub async fn serve(self: Arc<Self>, serving: BoxFuture<'static, ()>) {
+    pub async fn serve(self: Arc<Self>, mut serving: BoxFuture<'static, ()>) {
+        // The first poll registers the socket. On the second thread, that would cost a hand-over long after the overload.
+        if futures::poll!(&mut serving).is_ready() {
+            return;
+        }
         let mut connection = MovableConnection {
             serving,
             assignment: Assignment {
@@ -259,6 +263,11 @@ mod tests {
                 }
             }
             assert_eq!(moved, expected_moved);
+        }
+        for _ in 0..2 {
+            let first_thread = current().id();
+            let serving = Box::pin(async move { assert_eq!(current().id(), first_thread) });
+            tasks.push(tokio::spawn(overflow.clone().serve(serving)));
         }
         drop(clients);
         futures::future::try_join_all(tasks).await.unwrap();
