@@ -141,6 +141,7 @@ impl Own {
 
     /// Looks at every name once. Whether all went well.
     pub async fn sync(&mut self, all: &Aggregation, registry: &Arc<Registry>) -> bool {
+        let _no_reset = crate::test_group::exclude_resets(registry).await;
         let current: BTreeMap<String, Arc<Value>> = {
             let entries = all.entries.lock();
             entries

@@ -5,6 +5,7 @@ use super::bitmap::Ports;
 use super::{ports, ranges, services};
 use crate::cacher::ListOptions;
 use crate::registry::Registry;
+use crate::test_group::exclude_resets;
 use futures::{StreamExt, TryStreamExt, stream};
 use keelson_kinds::objects::Change;
 use keelson_kinds::service::Family;
@@ -79,6 +80,7 @@ impl Repair {
     }
 
     async fn restore(&self, address: &Value) -> Result<(), ApiError> {
+        let _no_reset = exclude_resets(&self.registry).await;
         match meta::name(address).parse().ok().zip(Owner::of_address(address)) {
             Some((ip, owner)) => self.record(ip, owner).await,
             None => Ok(()),
@@ -86,6 +88,8 @@ impl Repair {
     }
 
     async fn pass(&mut self) -> Result<(), ApiError> {
+        let registry = self.registry.clone();
+        let _no_reset = exclude_resets(&registry).await;
         let page = self.registry.cacher(services()?)?.list(&ListOptions::default()).await?;
         let mut held = Held {
             revision: page.revision,

@@ -49,6 +49,7 @@ type Settled = HashMap<String, u64>;
 /// Looks at the definitions whose group changed, and at those that go. Returns when to look again if nothing changes by
 /// then.
 async fn turn(followed: &Definitions, registry: &Arc<Registry>, settled: &mut Settled) -> Option<Duration> {
+    let _no_reset = crate::test_group::exclude_resets(registry).await;
     let mut groups: BTreeMap<String, Vec<Arc<Entry>>> = BTreeMap::new();
     for entry in followed.all() {
         let group = text(&entry.definition["spec"]["group"]).to_owned();

@@ -27,7 +27,7 @@ use saves::SavedState;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::{RwLock, watch};
+use tokio::sync::{RwLock, RwLockReadGuard, watch};
 use tokio_util::sync::CancellationToken;
 
 pub const GROUP: &str = "test.keelson.io";
@@ -52,6 +52,8 @@ pub(crate) struct TestGroup {
     definitions: Arc<Definitions>,
     /// Every write shares this lock, and a reset holds it alone.
     writes: RwLock<()>,
+    /// Every round of the server's own controllers shares this lock, and a reset takes it before `writes`.
+    rounds: RwLock<()>,
     saves: Mutex<BTreeMap<String, Arc<SavedState>>>,
     pub faults: Faults,
     /// Whether the admission plugin NamespaceLifecycle runs.
@@ -82,6 +84,7 @@ impl TestGroup {
             controls,
             definitions: api.definitions.clone(),
             writes: RwLock::default(),
+            rounds: RwLock::default(),
             saves: Mutex::default(),
             faults: Faults::new(fault_kind.ok_or_else(|| ApiError::internal("there is no kind Fault"))?),
             checks_namespaces: !options
@@ -174,6 +177,13 @@ impl TestGroup {
         let state = self.saves.lock().get(name).cloned();
         state.ok_or_else(|| ApiError::not_found(GROUP, SAVES, name))
     }
+}
+
+/// Keeps resets out of one round of a controller inside the API server, from its first read to its last write.
+///
+/// Otherwise the round could see the state before a reset, or half of one, and act on that afterwards.
+pub(crate) async fn exclude_resets(registry: &Registry) -> Option<RwLockReadGuard<'_, ()>> {
+    Some(registry.test_group.get()?.rounds.read().await)
 }
 
 /// Returns whether creating an object of this kind resets the cluster.

@@ -105,6 +105,7 @@ impl TestGroup {
         let request = request.clone();
         // A client that hangs up must not leave half a reset, with the components stopped.
         let task = tokio::spawn(async move {
+            let _no_rounds = self.rounds.write().await;
             let _exclusive = self.writes.write().await;
             self.controls.components.borrow().cancel();
             let status = self.restore(&registry, &request, &saved).await;

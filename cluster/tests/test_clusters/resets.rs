@@ -7,13 +7,8 @@ use keelson_upstream::{Features, KubernetesVersion};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
-const WIDGETS_API_SERVICE: &str = "v1.example.com";
-
-/// Returns the objects of every stored kind without their resourceVersions. Leases change by themselves, and the API
-/// server may register a restored definition anew.
+/// Returns the objects of every stored kind without their resourceVersions. Leases change by themselves.
 async fn all_objects(api: &Api) -> BTreeMap<String, Value> {
-    api.wait_for(API_SERVICES, WIDGETS_API_SERVICE, Value::is_object).await;
     let features = Features::new(KubernetesVersion::NEWEST);
     let kinds = keelson_kinds::served(&features).filter(|kind| kind.is_stored() && kind.plural != "leases");
     let paths = kinds.map(|kind| {
@@ -34,7 +29,6 @@ async fn all_objects(api: &Api) -> BTreeMap<String, Value> {
             );
         }
     }
-    objects.remove(&format!("{API_SERVICES} /{WIDGETS_API_SERVICE}"));
     objects
 }
 
@@ -47,7 +41,12 @@ fn service(name: &str, number: u16) -> Value {
 async fn a_reset_restores_every_object_past_finalizers_and_webhooks() {
     let (cluster, api) = start("--controllers none");
     api.define_widgets().await;
-    api.wait_for(API_SERVICES, WIDGETS_API_SERVICE, Value::is_object).await;
+    api.wait_for(
+        "/apis/apiregistration.k8s.io/v1/apiservices",
+        "v1.example.com",
+        Value::is_object,
+    )
+    .await;
     api.create(WIDGETS, widget("kept")).await;
     api.create(SERVICES, service("kept", 20)).await;
     for name in ["changed", "deleted", "replaced", "untouched"] {
@@ -117,6 +116,28 @@ async fn a_reset_restores_every_object_past_finalizers_and_webhooks() {
     assert_eq!(watch.next().await["type"], "DELETED");
     assert_eq!(api.get(WIDGETS).await, Value::Null);
     assert_has(cluster.reset("absent").unwrap_err(), "kubectl get saves");
+}
+
+#[tokio::test]
+async fn the_api_servers_own_controllers_never_act_on_half_a_reset() {
+    let (cluster, api) = start("--controllers none");
+    api.define_widgets().await;
+    let api_services = "/apis/apiregistration.k8s.io/v1/apiservices";
+    api.wait_for(api_services, "v1.example.com", Value::is_object).await;
+    api.create(WIDGETS, widget("kept")).await;
+    api.create(SERVICES, service("kept", 20)).await;
+    cluster.save("base").unwrap();
+    let saved = all_objects(&api).await;
+    for round in 0..20 {
+        // A reset deletes a terminating definition before it restores it, and its cleanup may be under way.
+        api.delete(DEFINITIONS, "widgets.example.com").await;
+        api.delete(SERVICES, "kept").await;
+        cluster.reset("base").unwrap();
+        let restored = all_objects(&api).await;
+        for key in saved.keys().chain(restored.keys()) {
+            assert_eq!(restored.get(key), saved.get(key), "{key} in round {round}");
+        }
+    }
 }
 
 #[tokio::test]

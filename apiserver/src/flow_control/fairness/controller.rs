@@ -159,6 +159,7 @@ impl Controller {
 
     /// Brings the objects and the configuration up to date. A failed write does not hold back the configuration.
     pub async fn sync(&self) -> Result<(), ApiError> {
+        let _no_reset = crate::test_group::exclude_resets(&self.registry).await;
         let (level_kind, schema_kind) = flow_control_kinds()?;
         let repaired = tokio::join!(
             self.repair(level_kind, flow_defaults::levels()),
