@@ -1,15 +1,23 @@
 //! Linearizable reads when several members vote: one confirmation of leadership serves everyone who waits for it, on the
 //! leader and on a follower that asks it.
 use crate::{
-    Error, TransportError, context::Context, inner::RaftHandle, runtime, types::entry_id, watcher::from_fatal,
+    Error, TransportError,
+    context::Context,
+    inner::RaftHandle,
+    runtime,
+    types::{Types, Vote, entry_id},
+    watcher::from_fatal,
+    wire,
 };
 use keelson_proto::peer as pb;
+use keelson_wal::Wal;
 use openraft::{
-    ReadPolicy, ServerState,
+    RaftState, ReadPolicy, ServerState,
     async_runtime::watch::WatchReceiver,
     errors::{LinearizableReadError, RaftError},
 };
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::{Arc, atomic::Ordering};
 use tokio::sync::oneshot;
 
@@ -27,22 +35,26 @@ struct Waiting {
 pub(crate) struct Barrier {
     context: Arc<Context>,
     raft: RaftHandle,
+    wal: Wal,
     waiting: Mutex<Waiting>,
     /// Rounds run on Raft's thread: that of the first reader may be busy for long. A simulation has none.
     home: Option<tokio::runtime::Handle>,
 }
 
 impl Barrier {
-    pub(crate) fn new(context: Arc<Context>, raft: RaftHandle) -> Arc<Self> {
+    pub(crate) fn new(context: Arc<Context>, raft: RaftHandle, wal: Wal) -> Arc<Self> {
         Arc::new(Barrier {
             context,
             raft,
+            wal,
             waiting: Mutex::default(),
             home: tokio::runtime::Handle::try_current().ok(),
         })
     }
 
     /// The index that has to be applied before the read. It may not be yet.
+    ///
+    /// It returns within the time limit of a request, because a read waits for two rounds at most.
     pub(crate) async fn index(self: &Arc<Self>) -> Result<u64, Error> {
         let (tx, rx) = oneshot::channel();
         let start = {
@@ -60,6 +72,20 @@ impl Barrier {
         rx.await.unwrap_or(Err(Error::Shutdown))
     }
 
+    /// Returns the index for the reads of a follower, which has named its latest vote.
+    pub(crate) async fn index_for_follower(self: &Arc<Self>, follower: u64, vote: Option<Vote>) -> Result<u64, Error> {
+        if let Some(vote) = vote {
+            let leader = self.context.node_id;
+            let confirmed = self
+                .raft
+                .with_raft_state(move |state| index_confirmed_by_pair(state, [leader, follower], &vote));
+            if let Some(index) = confirmed.await.map_err(|fatal| from_fatal(&fatal))? {
+                return Ok(index);
+            }
+        }
+        self.index().await
+    }
+
     /// A read joins the round that starts after it came, never the one that is under way: that one's index may be older.
     async fn rounds(self: Arc<Self>) {
         loop {
@@ -71,7 +97,8 @@ impl Barrier {
                 }
                 std::mem::take(&mut waiting.next)
             };
-            let result = self.ask().await;
+            let result = runtime::timeout(self.context.timers.request() / 2, self.ask()).await;
+            let result = result.unwrap_or(Err(Error::Unavailable));
 
             if result.is_err() {
                 let failed = &self.context.counters.read_indexes_failed;
@@ -109,6 +136,8 @@ impl Barrier {
         let context = &self.context;
         let request = pb::ReadIndexRequest {
             head: Some(context.head(leader)),
+            // A vote reaches the log before it is granted, so the log's is the latest.
+            ballot: self.wal.state().vote.map(wire::logged_ballot_to),
         };
         let asked = context.transport.read_index(leader, request);
         let answer = match runtime::timeout(context.timers.election, asked).await {
@@ -124,6 +153,25 @@ impl Barrier {
             }
         }
     }
+}
+
+/// Returns the commit index, if the leader and one follower are a quorum and both still hold the leader's vote.
+///
+/// Each has looked at its vote after the reads began. A later leader needs the vote of one of them, so there was none
+/// by then. That is all that a round of heartbeats would show.
+fn index_confirmed_by_pair(state: &RaftState<Types>, pair: [u64; 2], follower_vote: &Vote) -> Option<u64> {
+    let vote = state.vote_ref();
+    if state.server_state != ServerState::Leader || follower_vote != vote {
+        return None;
+    }
+    let is_majority = |voters: &BTreeSet<u64>| 2 * voters.iter().filter(|id| pair.contains(id)).count() > voters.len();
+    let voter_sets = state.membership_state.effective().get_joint_config();
+    if !voter_sets.iter().all(is_majority) {
+        return None;
+    }
+    // Until an entry of its own term is committed, a leader does not know how far its predecessors got.
+    let committed = entry_id(state.cluster_committed()?);
+    (committed.term == vote.leader_id.term).then_some(committed.index)
 }
 
 /// Confirms leadership with a quorum, and names what was committed by then.

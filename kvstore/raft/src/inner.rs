@@ -288,7 +288,7 @@ impl Inner {
             .map_err(|error| published.failed.borrow().clone().unwrap_or(error))?;
 
         let inner = Arc::new(Inner {
-            barrier: Barrier::new(context.clone(), raft.clone()),
+            barrier: Barrier::new(context.clone(), raft.clone(), wal.clone()),
             changes: Changes::new(raft.clone(), context.clone()),
             recovery: Recovery::new(lost_end, wal.clone(), context.clone()),
             forwarder: Forwarder::new(context.clone(), waiters.clone()),
@@ -462,13 +462,34 @@ impl Inner {
 
     async fn read(&self, waits_for_apply: bool) -> Result<u64, Error> {
         self.check_open()?;
-        let published = &self.context.published;
         let deadline = Instant::now() + self.context.timers.request();
+        let seen = *self.context.published.leader.borrow();
+        // The barrier limits its own time, so most reads need no timer.
+        let outcome = self.barrier.index().await;
+        let applied = self.progress.applied();
+        match outcome {
+            Ok(index) if index <= applied || !waits_for_apply => Ok(index.max(applied)),
+            _ => Box::pin(self.finish_read(outcome, seen, deadline, waits_for_apply)).await,
+        }
+    }
+
+    /// Continues a read whose first round has failed, or has named an index that is not applied yet.
+    async fn finish_read(
+        &self,
+        first_outcome: Result<u64, Error>,
+        mut seen: LeaderState,
+        deadline: Instant,
+        waits_for_apply: bool,
+    ) -> Result<u64, Error> {
+        let published = &self.context.published;
         let mut failed = published.failed.subscribe();
+        let mut first_outcome = Some(first_outcome);
         loop {
-            let seen = *published.leader.borrow();
             let attempt = async {
-                let index = self.barrier.index().await?;
+                let index = match first_outcome.take() {
+                    Some(outcome) => outcome?,
+                    None => self.barrier.index().await?,
+                };
                 if !waits_for_apply {
                     return Ok(index);
                 }
@@ -492,6 +513,7 @@ impl Inner {
             if runtime::timeout_at(deadline, self.wait_for_news(seen)).await.is_err() {
                 return Err(Error::TimedOut);
             }
+            seen = *published.leader.borrow();
         }
     }
 

@@ -247,12 +247,13 @@ impl PeerHandler {
         request: pb::ReadIndexRequest,
     ) -> BoxFuture<'_, Result<pb::ReadIndexResponse, TransportError>> {
         Box::pin(async move {
-            let (inner, _) = self.enter(request.head)?;
+            let (inner, from) = self.enter(request.head)?;
             let leads = inner.context.published.leader.borrow().leader == Some(inner.context.node_id);
             if !leads {
                 return Ok(pb::ReadIndexResponse { index: 0 });
             }
-            let index = inner.barrier.index().await.unwrap_or(0);
+            let vote = wire::ballot_from(request.ballot).ok();
+            let index = inner.barrier.index_for_follower(from, vote).await.unwrap_or(0);
             Ok(pb::ReadIndexResponse { index })
         })
     }

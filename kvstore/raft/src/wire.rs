@@ -46,6 +46,14 @@ pub(crate) fn ballot_to(vote: &Vote) -> pb::BallotId {
     }
 }
 
+pub(crate) fn logged_ballot_to(vote: keelson_wal::Vote) -> pb::BallotId {
+    pb::BallotId {
+        term: vote.term,
+        node: vote.node,
+        committed: vote.committed,
+    }
+}
+
 pub(crate) fn ballot_from(ballot: Option<pb::BallotId>) -> Result<Vote, TransportError> {
     let b = ballot.ok_or_else(|| malformed("no ballot"))?;
     if b.term > u64::MAX >> 1 {

@@ -10,6 +10,7 @@ mod group;
 mod holes;
 mod malformed;
 mod network;
+mod reads;
 mod replication;
 mod replies;
 mod scribe;

@@ -30,6 +30,7 @@ struct State {
     /// Every so many messages one is lost, and with it its connection.
     drop_every: u64,
     messages: u64,
+    heartbeats: u64,
     /// Pieces of snapshots that arrived, and after how many of them the link of the sender breaks.
     pub pieces: u64,
     pub break_after_pieces: Option<u64>,
@@ -98,6 +99,16 @@ impl Links {
     /// After the message with the log's first entry, only heartbeats pass, until the links are healed.
     pub fn pass_only_the_logs_beginning(&self) {
         self.state.lock().beginning_has_passed = Some(false);
+    }
+
+    /// Lets no entry pass until the links are healed.
+    pub fn pass_only_heartbeats(&self) {
+        self.state.lock().beginning_has_passed = Some(true);
+    }
+
+    /// Returns the number of heartbeats that all members have sent.
+    pub fn heartbeats(&self) -> u64 {
+        self.state.lock().heartbeats
     }
 
     fn passes(&self, request: &pb::AppendRequest) -> bool {
@@ -276,6 +287,7 @@ impl Transport for Wire {
     }
 
     async fn beat(&self, to: u64, request: pb::AppendRequest) -> Result<pb::AppendResponse, TransportError> {
+        self.links.state.lock().heartbeats += 1;
         self.call(to, |h| async move { h.beat(request).await }).await
     }
     async fn vote(&self, to: u64, request: pb::VoteRequest) -> Result<pb::VoteResponse, TransportError> {
