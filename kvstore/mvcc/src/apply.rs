@@ -23,6 +23,8 @@ const BRIEF_WAIT: Duration = Duration::from_millis(2);
 const BATCH_ENTRIES_MAX: usize = 128;
 /// Bytes of changes after which a batch is written, entries of the same call notwithstanding.
 const BATCH_BYTES_MAX: usize = 1 << 20;
+/// An estimate of how much longer the rows of a put are than its command.
+const ROW_OVERHEAD_BYTES: usize = 128;
 
 /// The answer to one command. Headers carry the revision; the server adds the rest.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -135,7 +137,13 @@ impl Store {
         responses: &mut Vec<Response>,
     ) -> Result<(), StorageError> {
         let db = self.db.load();
-        let (mut writer, mut keys) = (Writer::new(&db, state)?, 0);
+        let expected_bytes: usize = entries
+            .iter()
+            .take(BATCH_ENTRIES_MAX)
+            .map(|entry| entry.command.len() + ROW_OVERHEAD_BYTES)
+            .sum();
+        let mut writer = Writer::new(&db, state, expected_bytes.min(BATCH_BYTES_MAX))?;
+        let mut keys = 0;
         self.tell(Commit::Opens);
         for (earlier, entry) in entries.iter().take(BATCH_ENTRIES_MAX).enumerate() {
             let decoded = (!entry.command.is_empty()).then(|| Command::decode_with_asker(entry.command.clone()));

@@ -54,7 +54,8 @@ impl State {
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(db: &'a Db, state: Applying<'a>) -> Result<Self, StorageError> {
+    /// Begins a batch, with room for rows of `expected_bytes`.
+    pub fn new(db: &'a Db, state: Applying<'a>, expected_bytes: usize) -> Result<Self, StorageError> {
         Ok(Writer {
             db,
             applied: state.applied.clone(),
@@ -63,7 +64,7 @@ impl<'a> Writer<'a> {
                 compacted: state.compacted,
             },
             state,
-            batch: db.batch()?,
+            batch: db.batch_with_capacity(expected_bytes)?,
             record: Vec::new(),
             finished: Vec::new(),
             changes: Vec::new(),

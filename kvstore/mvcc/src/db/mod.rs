@@ -212,8 +212,13 @@ impl Db {
     }
 
     pub fn batch(&self) -> Result<Batch<'_>, StorageError> {
+        self.batch_with_capacity(0)
+    }
+
+    /// Returns an empty batch that takes this many bytes of rows without growing.
+    pub fn batch_with_capacity(&self, bytes: usize) -> Result<Batch<'_>, StorageError> {
         Ok(match self {
-            Db::Rocks(db) => Batch::Rocks(db.batch()?),
+            Db::Rocks(db) => Batch::Rocks(db.batch(bytes)?),
             Db::Memory(_) => Batch::Memory(memory::MemoryBatch::default()),
         })
     }

@@ -2,8 +2,9 @@
 
 use super::KeyIndex;
 use super::entry::{Entry, Recorded};
+use super::inner::{Child, Inner};
 use super::leaf::Leaf;
-use super::node::{Child, INNER_MAX, Node};
+use super::node::{INNER_MAX, Node};
 use std::cmp::Ordering;
 
 /// Entries of a leaf, and children of a node, that is built: a little room is left for what is put later.
@@ -89,7 +90,7 @@ impl KeyIndex {
                 above.push(Child {
                     separator,
                     weight: children.iter().map(|c| c.weight).sum(),
-                    node: Node::Inner(children),
+                    node: Node::Inner(Inner::new(children)),
                 });
             }
             level = above;

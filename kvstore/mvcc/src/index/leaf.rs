@@ -1,6 +1,7 @@
 //! A packed leaf: up to [`LEAF_MAX`] entries in one vector, and in one buffer what tells their keys apart. What the keys
 //! begin with together is there once.
 
+use super::abbreviations::{Abbreviations, shared_bytes};
 use super::entry::{Entry, Recorded};
 use super::weight::Weight;
 use crate::revision::{Rev, Version};
@@ -20,6 +21,8 @@ pub struct Leaf {
     keys: Vec<u8>,
     shared: u32,
     entries: Vec<Entry>,
+    /// One for each entry, in the same order.
+    abbreviations: Abbreviations,
 }
 
 /// What a change of a key found.
@@ -59,10 +62,6 @@ impl NewVersion {
             bytes,
         }
     }
-}
-
-fn shared_bytes(a: &[u8], b: &[u8]) -> usize {
-    a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
 impl Leaf {
@@ -120,7 +119,14 @@ impl Leaf {
 
     pub fn find(&self, key: &[u8]) -> Result<usize, usize> {
         match self.against_shared(key) {
-            Ok(rest) => self.entries.binary_search_by(|e| Self::own(&self.keys, e).cmp(rest)),
+            Ok(rest) => {
+                let candidates = self.abbreviations.candidates(rest);
+                let undecided = self.entries.get(candidates.clone()).unwrap_or_default();
+                undecided
+                    .binary_search_by(|entry| Self::own(&self.keys, entry).cmp(rest))
+                    .map(|at| candidates.start + at)
+                    .map_err(|at| candidates.start + at)
+            }
             Err(Ordering::Greater) => Err(self.entries.len()),
             Err(_) => Err(0),
         }
@@ -165,6 +171,7 @@ impl Leaf {
         let entry = entry.placed(self.keys.len(), own.len());
         self.keys.extend_from_slice(own);
         self.entries.insert(at, entry);
+        self.abbreviations.insert(at, own);
     }
 
     /// Also tells by how much the weight changes. Returns `None`, and changes nothing, if the guard does not hold.
@@ -231,6 +238,7 @@ impl Leaf {
     pub fn remove(&mut self, key: &[u8]) -> Option<Entry> {
         let at = self.find(key).ok()?;
         let removed = self.entries.remove(at);
+        self.abbreviations.remove(at);
         let used: usize = self.entries.iter().map(|e| e.key_len as usize).sum();
         if used < (self.keys.len() - self.shared as usize) / 2 {
             self.repack(self.shared as usize);
@@ -262,6 +270,7 @@ impl Leaf {
             shared: (shared.len() + more) as u32,
             // Vec::split_off and what is left of it both keep more room than they need.
             entries: Vec::with_capacity(entries.len() + room),
+            abbreviations: Abbreviations::default(),
         };
         leaf.keys.extend_from_slice(shared);
         leaf.keys.extend_from_slice(common.unwrap_or_default());
@@ -271,7 +280,13 @@ impl Leaf {
             leaf.keys.extend_from_slice(own);
             leaf.entries.push(entry.placed(key_at, own.len()));
         }
+        leaf.abbreviate();
         leaf
+    }
+
+    /// Computes all abbreviations anew, after the shared prefix has changed.
+    fn abbreviate(&mut self) {
+        self.abbreviations = Abbreviations::new(self.entries.iter().map(|entry| Self::own(&self.keys, entry)));
     }
 
     /// Takes over the entries of the next leaf.
@@ -302,5 +317,6 @@ impl Leaf {
         }
         self.keys = keys;
         self.shared = shared as u32;
+        self.abbreviate();
     }
 }

@@ -4,8 +4,10 @@
 //! so that both are told of any range at the current revision in O(log n). Deleted keys stay until a compaction drops
 //! them.
 
+mod abbreviations;
 mod build;
 mod entry;
+mod inner;
 mod leaf;
 mod node;
 mod weight;

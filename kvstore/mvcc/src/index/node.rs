@@ -1,6 +1,7 @@
-//! Inner nodes of the key index: children with a separator and the weight of what lives below each.
+//! The operations of the key index that descend from a node to its leaves.
 
 use super::entry::{Entry, Recorded};
+use super::inner::{Child, Inner};
 use super::leaf::{Changed, LEAF_MAX, LEAF_MERGE, Leaf, NewVersion};
 use super::weight::Weight;
 use crate::revision::{Rev, Version};
@@ -11,15 +12,7 @@ pub const INNER_MAX: usize = 64;
 
 pub enum Node {
     Leaf(Leaf),
-    Inner(Vec<Child>),
-}
-
-pub struct Child {
-    /// No key below this child is smaller. Of no meaning for the first child of a node.
-    pub separator: Box<[u8]>,
-    /// Of what lives below this child.
-    pub weight: Weight,
-    pub node: Node,
+    Inner(Inner),
 }
 
 /// One change of one key.
@@ -32,18 +25,11 @@ pub enum Change {
     },
 }
 
-fn child_of(children: &[Child], key: &[u8]) -> usize {
-    children
-        .get(1..)
-        .unwrap_or_default()
-        .partition_point(|c| c.separator.as_ref() <= key)
-}
-
 impl Node {
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {
         match self {
             Node::Leaf(leaf) => leaf.get(key),
-            Node::Inner(children) => children.get(child_of(children, key))?.node.get(key),
+            Node::Inner(inner) => inner.children().get(inner.position_of(key))?.node.get(key),
         }
     }
 
@@ -51,7 +37,7 @@ impl Node {
     pub fn weight(&self) -> Weight {
         match self {
             Node::Leaf(leaf) => leaf.weight(),
-            Node::Inner(children) => children.iter().map(|c| c.weight).sum(),
+            Node::Inner(inner) => inner.children().iter().map(|c| c.weight).sum(),
         }
     }
 
@@ -59,8 +45,9 @@ impl Node {
     pub fn weight_before(&self, key: &[u8]) -> Weight {
         match self {
             Node::Leaf(leaf) => leaf.weight_before(leaf.lower_bound(key)),
-            Node::Inner(children) => {
-                let at = child_of(children, key);
+            Node::Inner(inner) => {
+                let children = inner.children();
+                let at = inner.position_of(key);
                 let before: Weight = children.iter().take(at).map(|c| c.weight).sum();
                 before
                     + children
@@ -100,16 +87,20 @@ impl Node {
                 });
                 Some((changed, delta, split))
             }
-            Node::Inner(children) => {
-                let at = child_of(children, key);
-                let child = &mut children[at];
-                let (changed, delta, split) = child.node.change(key, change)?;
-                child.weight += delta;
-                if let Some(upper) = split {
-                    child.weight -= upper.weight;
+            Node::Inner(inner) => {
+                let at = inner.position_of(key);
+                let (weight, node) = inner.subtrees_from(at).next()?;
+                let (changed, delta, split) = node.change(key, change)?;
+                *weight += delta;
+                let Some(upper) = split else {
+                    return Some((changed, delta, None));
+                };
+                *weight -= upper.weight;
+                let split = inner.restructure(|children| {
                     children.insert(at + 1, upper);
-                }
-                Some((changed, delta, split_inner(children, at + 1)))
+                    split_inner(children, at + 1)
+                });
+                Some((changed, delta, split))
             }
         }
     }
@@ -118,11 +109,11 @@ impl Node {
     pub fn tombstone(&mut self, key: &[u8], rev: Rev) -> Option<(Version, Weight)> {
         match self {
             Node::Leaf(leaf) => leaf.tombstone(key, rev),
-            Node::Inner(children) => {
-                let at = child_of(children, key);
-                let child = children.get_mut(at)?;
-                let (previous, delta) = child.node.tombstone(key, rev)?;
-                child.weight += delta;
+            Node::Inner(inner) => {
+                let at = inner.position_of(key);
+                let (weight, node) = inner.subtrees_from(at).next()?;
+                let (previous, delta) = node.tombstone(key, rev)?;
+                *weight += delta;
                 Some((previous, delta))
             }
         }
@@ -132,14 +123,13 @@ impl Node {
     pub fn remove(&mut self, key: &[u8]) -> Option<Entry> {
         match self {
             Node::Leaf(leaf) => leaf.remove(key),
-            Node::Inner(children) => {
-                let at = child_of(children, key);
-                let removed = children.get_mut(at)?.node.remove(key)?;
-                if let Some(child) = children.get_mut(at) {
-                    child.weight -= removed.weight();
-                }
-                join(children, at.saturating_sub(1));
-                join(children, at);
+            Node::Inner(inner) => {
+                let at = inner.position_of(key);
+                let (weight, node) = inner.subtrees_from(at).next()?;
+                let removed = node.remove(key)?;
+                *weight -= removed.weight();
+                join(inner, at.saturating_sub(1));
+                join(inner, at);
                 Some(removed)
             }
         }
@@ -150,7 +140,8 @@ impl Node {
     pub fn leaves(&self) -> (usize, usize) {
         match self {
             Node::Leaf(leaf) => (1, leaf.len()),
-            Node::Inner(children) => children
+            Node::Inner(inner) => inner
+                .children()
                 .iter()
                 .map(|c| c.node.leaves())
                 .fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1)),
@@ -160,34 +151,29 @@ impl Node {
     fn is_empty(&self) -> bool {
         match self {
             Node::Leaf(leaf) => leaf.is_empty(),
-            Node::Inner(children) => children.is_empty(),
+            Node::Inner(inner) => inner.children().is_empty(),
         }
     }
 
     /// A root with one child is replaced by it.
     pub fn collapse(&mut self) {
-        while let Node::Inner(children) = self {
-            match children.len() {
-                0 => *self = Node::Leaf(Leaf::default()),
-                1 => {
-                    let Some(only) = children.pop() else { return };
-                    *self = only.node;
-                }
-                _ => return,
-            }
+        while let Node::Inner(inner) = self
+            && inner.children().len() <= 1
+        {
+            let only = inner.restructure(Vec::pop);
+            *self = only.map_or_else(|| Node::Leaf(Leaf::default()), |child| child.node);
         }
     }
 
     /// The root grows: it and what split off become children of a new one.
     pub fn grow(&mut self, upper: Child) {
-        let lower = std::mem::replace(self, Node::Inner(Vec::with_capacity(2)));
-        let Node::Inner(children) = self else { return };
-        children.push(Child {
+        let node = std::mem::replace(self, Node::Leaf(Leaf::default()));
+        let lower = Child {
             separator: Box::default(),
-            weight: lower.weight(),
-            node: lower,
-        });
-        children.push(upper);
+            weight: node.weight(),
+            node,
+        };
+        *self = Node::Inner(Inner::new(vec![lower, upper]));
     }
 
     /// Entries from `start` on, ascending, until `visit` breaks.
@@ -202,8 +188,8 @@ impl Node {
                     }
                 }
             }
-            Node::Inner(children) => {
-                for child in children.iter().skip(child_of(children, start)) {
+            Node::Inner(inner) => {
+                for child in inner.children().iter().skip(inner.position_of(start)) {
                     child.node.walk(start, visit)?;
                 }
             }
@@ -227,10 +213,10 @@ impl Node {
                     }
                 }
             }
-            Node::Inner(children) => {
-                let first = child_of(children, start);
-                for child in children.iter_mut().skip(first) {
-                    child.node.walk_mut(start, visit)?;
+            Node::Inner(inner) => {
+                let first = inner.position_of(start);
+                for (_, node) in inner.subtrees_from(first) {
+                    node.walk_mut(start, visit)?;
                 }
             }
         }
@@ -255,34 +241,38 @@ fn split_inner(children: &mut Vec<Child>, new: usize) -> Option<Child> {
     Some(Child {
         separator,
         weight: upper.iter().map(|c| c.weight).sum(),
-        node: Node::Inner(upper),
+        node: Node::Inner(Inner::new(upper)),
     })
 }
 
 /// Joins the child at `at` with the next one where both are small; drops an empty one.
-fn join(children: &mut Vec<Child>, at: usize) {
+fn join(inner: &mut Inner, at: usize) {
+    let children = inner.children();
     if children.get(at).is_some_and(|c| c.node.is_empty()) && children.len() > 1 {
-        children.remove(at);
+        inner.restructure(|children| children.remove(at));
         return;
     }
     let small = match (children.get(at).map(|c| &c.node), children.get(at + 1).map(|c| &c.node)) {
         (Some(Node::Leaf(a)), Some(Node::Leaf(b))) => a.len() + b.len() <= LEAF_MERGE,
-        (Some(Node::Inner(a)), Some(Node::Inner(b))) => a.len() + b.len() <= INNER_MAX / 2,
+        (Some(Node::Inner(a)), Some(Node::Inner(b))) => a.children().len() + b.children().len() <= INNER_MAX / 2,
         _ => false,
     };
     if !small {
         return;
     }
-    let next = children.remove(at + 1);
-    let Some(child) = children.get_mut(at) else { return };
-    child.weight += next.weight;
-    match (&mut child.node, next.node) {
+    let next = inner.restructure(|children| children.remove(at + 1));
+    let Some((weight, node)) = inner.subtrees_from(at).next() else {
+        return;
+    };
+    *weight += next.weight;
+    match (node, next.node) {
         (Node::Leaf(a), Node::Leaf(b)) => a.append(b),
-        (Node::Inner(a), Node::Inner(mut b)) => {
-            if let Some(first) = b.first_mut() {
+        (Node::Inner(a), Node::Inner(b)) => {
+            let mut moved = b.into_children();
+            if let Some(first) = moved.first_mut() {
                 first.separator = next.separator;
             }
-            a.append(&mut b);
+            a.restructure(|children| children.append(&mut moved));
         }
         _ => {}
     }

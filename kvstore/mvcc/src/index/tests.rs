@@ -250,5 +250,49 @@ fn loaded_keys_are_counted_and_no_node_outgrows_its_limit() {
         );
     }
     assert_eq!(index.live(), 10_000);
-    assert!(matches!(&index.root, node::Node::Inner(children) if children.len() <= node::INNER_MAX));
+    assert!(matches!(&index.root, node::Node::Inner(inner) if inner.children().len() <= node::INNER_MAX));
+}
+
+/// Keys of few different bytes share prefixes and abbreviations, and end in the middle of either.
+#[test]
+fn a_tree_of_three_levels_finds_every_key_while_it_grows_and_shrinks() {
+    let mut noise = 1_u64;
+    let mut random_key = || -> Vec<u8> {
+        noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        let length = (noise >> 60) as usize;
+        (0..length)
+            .map(|at| [0, 0, b'a', 0xff][(noise >> (28 + 2 * at)) as usize % 4])
+            .collect()
+    };
+    let absent_or_present: Vec<Vec<u8>> = (0..1000).map(|_| random_key()).collect();
+    let assert_agrees = |index: &KeyIndex, model: &BTreeMap<Vec<u8>, i64>| {
+        let sorted: Vec<&Vec<u8>> = model.keys().collect();
+        for key in model.keys().step_by(3).chain(&absent_or_present) {
+            let found = index.get(key).map(|entry| entry.latest().rev.main);
+            assert_eq!(found.as_ref(), model.get(key), "{key:?}");
+            let smaller = sorted.partition_point(|other| *other < key);
+            assert_eq!(index.root.weight_before(key).keys, smaller as u64, "{key:?}");
+        }
+    };
+
+    let mut index = KeyIndex::default();
+    let mut model = BTreeMap::new();
+    let mut added = Vec::new();
+    for main in 2..25_000 {
+        let key = random_key();
+        index.put(&key, new(main));
+        if model.insert(key.clone(), main).is_none() {
+            added.push(key);
+        }
+    }
+    assert!(index.root.leaves().0 > 2 * node::INNER_MAX);
+    for removed in added.chunks(added.len() / 8) {
+        assert_agrees(&index, &model);
+        for key in removed {
+            index.remove(key);
+            model.remove(key);
+        }
+    }
+    assert_agrees(&index, &model);
+    assert_eq!(index.root.leaves(), (1, 0));
 }
