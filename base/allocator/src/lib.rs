@@ -15,7 +15,8 @@ use std::ptr;
 
 /// The step between the sizes of small blocks, and their alignment.
 const STEP: usize = 16;
-const CLASSES: usize = 64;
+/// The classes reach 2 KiB, which covers the stored form of most objects.
+const CLASSES: usize = 128;
 /// A thread that holds more gives all of them back.
 const FREED_BYTES_MAX: usize = 1 << 20;
 const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
