@@ -52,7 +52,7 @@ pub(crate) struct TestGroup {
     definitions: Arc<Definitions>,
     /// Every write shares this lock, and a reset holds it alone.
     writes: RwLock<()>,
-    /// Every round of the server's own controllers shares this lock, and a reset takes it before `writes`.
+    /// Callers of [`exclude_resets`] share this lock, and a reset takes it alone, before `writes`.
     rounds: RwLock<()>,
     saves: Mutex<BTreeMap<String, Arc<SavedState>>>,
     pub faults: Faults,

@@ -252,6 +252,7 @@ impl PeerHandler {
             if !leads {
                 return Ok(pb::ReadIndexResponse { index: 0 });
             }
+            // Older versions send no ballot. Without a valid one, a round of heartbeats confirms the read.
             let vote = wire::ballot_from(request.ballot).ok();
             let index = inner.barrier.index_for_follower(from, vote).await.unwrap_or(0);
             Ok(pb::ReadIndexResponse { index })

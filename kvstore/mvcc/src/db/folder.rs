@@ -290,7 +290,7 @@ mod tests {
     use bytes::Bytes;
 
     fn write(db: &Rocks, value: &[u8]) {
-        let mut batch = db.batch(0).unwrap();
+        let mut batch = db.batch().unwrap();
         batch.put(Cf::Meta, b"who", value);
         db.write(batch.rows).unwrap();
         db.flush().unwrap();

@@ -218,7 +218,7 @@ impl Db {
     /// Returns an empty batch that takes this many bytes of rows without growing.
     pub fn batch_with_capacity(&self, bytes: usize) -> Result<Batch<'_>, StorageError> {
         Ok(match self {
-            Db::Rocks(db) => Batch::Rocks(db.batch(bytes)?),
+            Db::Rocks(db) => Batch::Rocks(db.batch_with_capacity(bytes)?),
             Db::Memory(_) => Batch::Memory(memory::MemoryBatch::default()),
         })
     }

@@ -307,7 +307,13 @@ impl Rocks {
         Ok(parts)
     }
 
-    pub fn batch(&self, capacity_bytes: usize) -> Result<RocksBatch<'_>, StorageError> {
+    #[cfg(test)]
+    pub fn batch(&self) -> Result<RocksBatch<'_>, StorageError> {
+        self.batch_with_capacity(0)
+    }
+
+    /// Returns an empty batch that takes this many bytes of rows without growing.
+    pub fn batch_with_capacity(&self, capacity_bytes: usize) -> Result<RocksBatch<'_>, StorageError> {
         Ok(RocksBatch {
             rows: WriteBatch::with_capacity_bytes(capacity_bytes),
             data: self.cf(Cf::Data)?,
@@ -506,7 +512,7 @@ mod tests {
         let db = Rocks::open(dir.path(), dir.path(), 1 << 20).unwrap();
         let mut noise = 1u64;
         let mut write_rows = |count| {
-            let mut batch = db.batch(0).unwrap();
+            let mut batch = db.batch().unwrap();
             for _ in 0..count {
                 let words = [(); 128].map(|()| {
                     noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

@@ -170,7 +170,7 @@ mod tests {
 
     /// Writes a table of rows that do not compress.
     fn write_table(db: &Rocks, keys: std::ops::Range<u32>) {
-        let mut batch = db.batch(0).unwrap();
+        let mut batch = db.batch().unwrap();
         for key in keys {
             let mut state = u64::from(key);
             let mut next_byte = || {
@@ -250,7 +250,7 @@ mod tests {
                         index,
                         ..Default::default()
                     };
-                    let mut batch = db.batch(0).unwrap();
+                    let mut batch = db.batch().unwrap();
                     batch.put(Cf::Meta, meta::APPLIED, &meta::encode_applied(&applied));
                     db.write(batch.rows).unwrap();
                     write_table(&db, 0..ROWS);
