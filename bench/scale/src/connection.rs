@@ -183,6 +183,19 @@ impl Connection {
         text(self.get(path, "*/*", "").await?).await
     }
 
+    /// Sends a request in protobuf, and returns the response. A refusal is an error.
+    pub async fn send_protobuf(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Vec<u8>> {
+        let head = Request::builder()
+            .method(&method)
+            .header(header::ACCEPT, PROTOBUF)
+            .header(header::CONTENT_TYPE, PROTOBUF);
+        let response = self.send(head, path, body.into()).await?;
+        if !response.status().is_success() {
+            return Err(format!("{method} {path}: {}", response.status()).into());
+        }
+        whole_body(response).await
+    }
+
     /// Returns the response, or `None` if the object is gone or exists already.
     pub async fn write(&self, write: &Write) -> Result<Option<String>> {
         let head = Request::builder()
@@ -209,10 +222,15 @@ pub async fn chunk(body: &mut RecvStream) -> Result<Option<Bytes>> {
     Ok(chunk)
 }
 
-async fn text(mut response: Response<RecvStream>) -> Result<String> {
+async fn whole_body(mut response: Response<RecvStream>) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     while let Some(chunk) = chunk(response.body_mut()).await? {
         all.extend_from_slice(&chunk);
     }
+    Ok(all)
+}
+
+async fn text(response: Response<RecvStream>) -> Result<String> {
+    let all = whole_body(response).await?;
     Ok(String::from_utf8(all).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
 }

@@ -1,6 +1,7 @@
 //! Multiplies a cluster in its stopped datastore. Creating a million pods through the API takes an hour.
 //!
 //! A copy has its own namespaces, nodes, names, uids and addresses. Events and the NetworkPolicy are not copied.
+//! Its Deployments run on the nodes of different copies, so that a node has pods of many namespaces.
 
 use crate::{Result, load, objects};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -52,11 +53,14 @@ struct Template {
     type_id: schema::TypeId,
     key: Vec<Piece>,
     json: Vec<Piece>,
+    /// By how many copies the nodes that it names lie after its own copy.
+    node_shift: usize,
 }
 
 /// The cluster that is copied.
 #[derive(Default)]
 struct Original {
+    copies: usize,
     nodes: usize,
     namespaces: usize,
     services: usize,
@@ -71,7 +75,7 @@ pub async fn multiply(store: &Path, nodes: usize, copies: usize) -> Result<()> {
     let mut options = Options::new("copies", store);
     options.limits.quota_bytes = 1 << 40;
     let server = Server::start(options).await?;
-    let original = Arc::new(Original::read(&server.kv(), nodes).await?);
+    let original = Arc::new(Original::read(&server.kv(), nodes, copies).await?);
     if original.services * copies > original.free_addresses.len() {
         return Err("the Services would not fit their range: use fewer --pods".into());
     }
@@ -100,6 +104,17 @@ pub async fn multiply(store: &Path, nodes: usize, copies: usize) -> Result<()> {
             Ok(())
         })
         .await?;
+    // In a real cluster, the creation of all objects is not part of the recent history.
+    let any_key = pb::RangeRequest {
+        key: "/".into(),
+        ..Default::default()
+    };
+    let header = server.kv().range(any_key).await?.header.ok_or("no header")?;
+    let compaction = pb::CompactionRequest {
+        revision: header.revision,
+        physical: true,
+    };
+    server.kv().compact(compaction).await?;
     server.shutdown().await;
     Ok(())
 }
@@ -112,8 +127,20 @@ fn is_copied(key: &str, json: &str) -> bool {
     }
 }
 
+/// Returns the same number for all objects of one Deployment, and 0 for others.
+fn node_shift(key: &str) -> usize {
+    let suffix = key.split_once("-deployment-").map_or("", |(_, suffix)| suffix);
+    let number: usize = suffix
+        .split('-')
+        .next()
+        .and_then(|digits| digits.parse().ok())
+        .unwrap_or(0);
+    // The lowest bits decide on the Service and the namespace.
+    number / 4
+}
+
 impl Original {
-    async fn read(kv: &Kv, nodes: usize) -> Result<Original> {
+    async fn read(kv: &Kv, nodes: usize, copies: usize) -> Result<Original> {
         let all = pb::RangeRequest {
             key: "/registry/".into(),
             range_end: "/registry0".into(),
@@ -121,6 +148,7 @@ impl Original {
         };
         let all = kv.range(all).await?.kvs;
         let mut original = Original {
+            copies,
             nodes,
             namespaces: load::namespaces(nodes).len(),
             ..Original::default()
@@ -163,6 +191,7 @@ impl Original {
                 type_id,
                 key: original.split(&variables, key),
                 json: original.split(&variables, &json),
+                node_shift: node_shift(key),
             });
         }
         Ok(original)
@@ -218,8 +247,11 @@ impl Original {
         pieces
     }
 
-    fn join(&self, pieces: &[Piece], copy: usize) -> Result<String> {
-        let (mut text, moved) = (String::new(), |node: &usize| node + copy * self.nodes);
+    fn join(&self, pieces: &[Piece], copy: usize, node_shift: usize) -> Result<String> {
+        // The original is copy 0, and its nodes keep their pods.
+        let copy_of_nodes = 1 + (copy - 1 + node_shift) % (self.copies - 1);
+        let moved = |node: &usize| node + copy_of_nodes * self.nodes;
+        let mut text = String::new();
         let pod_address = |node, host: u8| {
             Ipv4Addr::from(
                 POD_RANGE.network().to_bits() + ((moved(node) as u32) << (32 - NODE_PREFIX)) + u32::from(host),
@@ -248,12 +280,12 @@ impl Original {
         let (mut raw, mut value) = (Vec::new(), Vec::new());
         codec::value_to_proto(
             template.type_id,
-            &serde_json::from_str(&self.join(&template.json, copy)?)?,
+            &serde_json::from_str(&self.join(&template.json, copy, template.node_shift)?)?,
             &mut raw,
         )?;
         codec::wrap_envelope(&template.api_version, &template.kind, &raw, &mut value);
         let put = pb::PutRequest {
-            key: self.join(&template.key, copy)?.into(),
+            key: self.join(&template.key, copy, template.node_shift)?.into(),
             value: value.into(),
             ..Default::default()
         };

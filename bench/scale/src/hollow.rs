@@ -5,11 +5,13 @@ use crate::Result;
 use crate::connection::{Connection, MERGE_PATCH, STRATEGIC_PATCH, Server, Write};
 use crate::objects;
 use crate::pod_requests::{PodReference, START_EVENTS, STOP_EVENT};
+use crate::stock_lease::StockLease;
 use crate::stream::{self, after};
 use crate::watches::{self, Watch};
 use ipnet::Ipv4Net;
 use keelson_bench_load::histogram::Histogram;
 use keelson_simulation::node_status;
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
@@ -25,6 +27,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const LEASE_PERIOD: Duration = Duration::from_secs(10);
+/// The pauses of a stock kubelet between attempts to renew its Lease.
+const STOCK_LEASE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(7));
 const STATUS_PERIOD: Duration = Duration::from_secs(300);
 /// The addresses of pods within the smallest range of a node.
 const HOSTS: std::ops::Range<u32> = 16..128;
@@ -39,7 +43,7 @@ pub struct Fleet {
     pub is_stock: bool,
     /// Whether the cluster has the roles of Keelson's components.
     pub impersonates: bool,
-    /// Whether the nodes watch as a stock kubelet does, without the extensions that only Keelson has.
+    /// Whether the nodes watch and renew as a stock kubelet does, without the extensions that only Keelson has.
     pub has_plain_watches: bool,
     /// Watches that have not had their first list yet.
     pub opening_watches: AtomicUsize,
@@ -243,13 +247,28 @@ impl Node {
 
     async fn beat(self: Arc<Self>) {
         sleep(LEASE_PERIOD.mul_f64(self.rack.phase)).await;
+        let path = format!("{LEASES}/{}", self.name);
+        let mut stock_lease = StockLease::new(&path);
         loop {
-            let renewal = json!({"spec": node_status::lease_spec(&self.name)});
-            let renewal = Write::patch(format!("{LEASES}/{}", self.name), MERGE_PATCH, &{ renewal });
-            self.write(renewal).await;
+            if self.fleet.has_plain_watches {
+                self.renew_as_stock(&mut stock_lease).await;
+            } else {
+                let renewal = json!({"spec": node_status::lease_spec(&self.name)});
+                self.write(Write::patch(path.clone(), MERGE_PATCH, &{ renewal })).await;
+            }
             self.fleet.renewals.fetch_add(1, Relaxed);
             sleep(LEASE_PERIOD).await;
         }
+    }
+
+    async fn renew_as_stock(&self, lease: &mut StockLease) {
+        let began = Instant::now();
+        let mut backoff = STOCK_LEASE_BACKOFF;
+        while let Err(error) = Box::pin(lease.renew(&self.connection)).await {
+            self.fleet.note(&error);
+            sleep(backoff.next_pause()).await;
+        }
+        self.fleet.calls.lock().add(began.elapsed());
     }
 
     async fn keep_reporting(self: Arc<Self>) {
@@ -334,7 +353,11 @@ impl Node {
     }
 
     fn follow_root_ca(self: &Arc<Self>, namespace: &str, is_read: bool) -> Task {
-        let (node, mut watch) = (self.clone(), watches::root_ca(namespace));
+        let mut watch = watches::root_ca(namespace);
+        if self.fleet.has_plain_watches {
+            return self.follow(watch, None);
+        }
+        let node = self.clone();
         self.spawn(async move {
             if !is_read && node.root_ca_turn.try_lock().is_err() {
                 watch.is_brief = true;

@@ -1,7 +1,7 @@
 //! A whole control plane under hollow nodes and the load of upstream's scalability test.
 //!
-//! What it is not: a kubelet. A hollow node has a worker's connection, identity, Lease, status and watches. It reports each
-//! pod as running in one write, and neither requests tokens nor writes Events.
+//! What it is not: a kubelet. A hollow node has a worker's connection, identity, Lease, status and watches. For each pod
+//! it requests a token, writes Events, and reports it as running in one write.
 //!
 //! Entry points: [`master::Master`], [`phases::run`], and [`watches::of_worker`].
 
@@ -14,6 +14,7 @@ mod objects;
 pub mod phases;
 mod pod_requests;
 pub mod report;
+mod stock_lease;
 mod stream;
 pub mod watches;
 

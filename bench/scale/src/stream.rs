@@ -94,7 +94,10 @@ impl Place<'_> {
         let Watch {
             path, selector, fields, ..
         } = watch;
-        let seconds = rand::random_range(300..600) * duration_factor(selector);
+        // A stock kubelet has long watches only of the ConfigMaps and Secrets of its pods.
+        let may_be_long = !fleet.has_plain_watches || path.ends_with("/configmaps");
+        let factor = if may_be_long { duration_factor(selector) } else { 1 };
+        let seconds = rand::random_range(300..600) * factor;
         let mut url = format!(
             "{path}?watch=true&allowWatchBookmarks=true&timeoutSeconds={seconds}&{start}&fieldSelector={selector}"
         );
@@ -109,7 +112,12 @@ impl Place<'_> {
         };
         let user = if fleet.impersonates { watch.user } else { "" };
         let open = async { Box::pin(connection.get(&url, &accept, user)).await };
-        let (head, mut body) = Box::pin(connection.openings.pace(&url, open)).await?.into_parts();
+        let response = if fleet.has_plain_watches {
+            open.await?
+        } else {
+            Box::pin(connection.openings.pace(&url, open)).await?
+        };
+        let (head, mut body) = response.into_parts();
         let take = match head
             .headers
             .get(http::header::CONTENT_TYPE)

@@ -102,7 +102,7 @@ pub(crate) fn of_stock_kubelet(node: &str) -> Vec<Watch> {
     ]
 }
 
-/// What the kubelet reads in each namespace in which it has a pod, and watches in one of them.
+/// What the kubelet reads in each namespace in which it has a pod, and watches in one of them. A stock kubelet watches it in all.
 pub(crate) fn root_ca(namespace: &str) -> Watch {
     Watch::new(format!("/api/v1/namespaces/{namespace}/configmaps"), "").named("kube-root-ca.crt")
 }

@@ -3,13 +3,49 @@
 use keelson_bench_scale::master::{Master, NEWEST_VERSION_FLAG, Programs};
 use keelson_bench_scale::phases::{self, Options, Phase};
 use keelson_bench_scale::report::Figures;
+use std::path::Path;
+
+fn start_control_plane(directory: &Path) -> Master {
+    let keelson = env!("CARGO_BIN_EXE_keelson");
+    let [manager, scheduler] = ["kube-controller-manager", "kube-scheduler"]
+        .map(|name| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()]);
+    Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, directory).unwrap()
+}
+
+#[test]
+fn nodes_that_act_as_stock_kubelets_renew_and_resume_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = Options {
+        nodes: 3,
+        pods: 23,
+        nodes_per_connection: 1,
+        copies: 1,
+        // Each node renews once in this time.
+        hold: 11,
+        plain_watches: true,
+        skip: vec![
+            Phase::Idle,
+            Phase::Replace,
+            Phase::Roll,
+            Phase::Scale,
+            Phase::List,
+            Phase::Insight,
+            Phase::Loss,
+            Phase::Delete,
+        ],
+        timeout: 180,
+    };
+    let figures = Figures::default();
+    phases::run(start_control_plane(directory.path()), &options, &figures).unwrap();
+    let record = figures.finish("test", options.nodes, options.pods);
+    assert_eq!(record.get("restart: watches that listed again"), Some(0.0));
+    assert!(record.get("hold: renewals a second").unwrap() > 0.0, "{record:?}");
+}
 
 #[test]
 fn a_pod_costs_few_writes_and_each_node_few_bytes() {
-    let (dir, keelson) = (tempfile::tempdir().unwrap(), env!("CARGO_BIN_EXE_keelson"));
-    let [manager, scheduler] = ["kube-controller-manager", "kube-scheduler"]
-        .map(|name| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()]);
-    let master = Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, dir.path()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let master = start_control_plane(dir.path());
     let options = Options {
         nodes: 20,
         pods: if std::env::var_os("KEELSON_TEST_ALL").is_some() {

@@ -65,7 +65,7 @@ pub struct Options {
     /// Seconds of the phase `hold`. A silent node is lost after 50
     #[arg(long, default_value_t = 55)]
     pub hold: u64,
-    /// Nodes watch without projections and batches, as a stock kubelet does
+    /// Nodes watch and renew their Leases as a stock kubelet does
     #[arg(long)]
     pub plain_watches: bool,
     /// Phases to leave out
