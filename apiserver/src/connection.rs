@@ -80,11 +80,10 @@ impl Certificates {
         };
         let certified = self.verdict.get(|| match self.chain.is_empty() {
             true => peer(Caller::default()),
-            false => match (&mut *self.verified.lock(), self.tls.serving(), Timestamp::now()) {
-                (Some((peer, files, times)), serving, now) if Arc::ptr_eq(files, &serving) && times.contains(&now) => {
-                    peer.clone()
-                }
-                (verified, serving, now) => {
+            false => match (&mut *self.verified.lock(), Timestamp::now()) {
+                (Some((peer, files, times)), now) if times.contains(&now) && self.tls.is_serving(files) => peer.clone(),
+                (verified, now) => {
+                    let serving = self.tls.serving();
                     let times = now..serving.next_change(&self.chain, now);
                     let caller = serving.caller(self.tls.front_proxy.as_ref(), &self.chain);
                     verified.insert((peer(caller), serving, times)).0.clone()

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use keelson_api_common::UserInfo;
 use keelson_auth::front_proxy::FrontProxy;
 use keelson_auth::x509;
+use keelson_net::EverySecond;
 use keelson_net::tls::{self, CertificateDer, Clients, IdentitySource, Policy, ServerConfig};
 use keelson_pki::{Certificate, Purpose, Roots};
 use keelson_stdx::Watched;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 /// The files in force. A changed certificate is shown from the next connection on.
 pub(crate) struct Tls {
     files: Watched<Serving>,
+    files_this_second: EverySecond<Arc<Serving>>,
     pub front_proxy: Option<Arc<FrontProxy>>,
 }
 
@@ -63,12 +65,18 @@ impl Tls {
         };
         Ok(Tls {
             files: Watched::open(paths, parse)?,
+            files_this_second: EverySecond::default(),
             front_proxy,
         })
     }
 
     pub fn serving(&self) -> Arc<Serving> {
         self.files.latest()
+    }
+
+    /// Returns whether the files still have this state. All connections share one look at them in each second.
+    pub fn is_serving(&self, serving: &Arc<Serving>) -> bool {
+        Arc::ptr_eq(serving, &self.files_this_second.get(|| self.serving()))
     }
 }
 

@@ -107,7 +107,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
         send_initial_events: Some(false),
         allow_bookmarks: false,
         include_damaged: false,
-        backfill: false,
+        is_of_component: false,
         is_projected: false,
         only_metadata: false,
         catch_up: false,

@@ -108,8 +108,9 @@ pub struct WatchOptions {
     pub allow_bookmarks: bool,
     /// As in [`ListOptions`]. Otherwise an object that becomes damaged causes no event until it is deleted.
     pub include_damaged: bool,
-    /// A start before the cache's load is served from the store's history, where upstream refuses it.
-    pub backfill: bool,
+    /// Whether the client is a node or another component of the cluster. A start before the cache's load is then served
+    /// from the store's history, where upstream refuses it.
+    pub is_of_component: bool,
     /// The watch has a projection, so its client is one of our components, which need few bookmarks.
     pub is_projected: bool,
     /// No event for a change that leaves the metadata as it is, apart from `managedFields`.

@@ -538,7 +538,7 @@ async fn a_watch_of_an_unchanged_object_resumes_without_any_history() {
     let named = |name| WatchOptions {
         namespace: "ns".into(),
         fields: FieldSelector::parse(&format!("metadata.name={name}")).unwrap(),
-        backfill: true,
+        is_of_component: true,
         ..after(seen)
     };
     for name in ["changed", "absent"] {
@@ -570,5 +570,30 @@ async fn a_watch_that_catches_up_ends_after_every_write_before_it() {
             assert_eq!(next(&mut watch).await, expected);
         }
         seen = written;
+    }
+}
+
+#[tokio::test]
+async fn only_a_component_that_watches_one_existing_object_gets_no_bookmarks() {
+    let f = timed(Timing {
+        tick: Duration::from_millis(20),
+        last_bookmark: Duration::from_millis(10),
+        ..TIMING
+    });
+    let revision = f.put("ns", "present", "x", "").await;
+    for (name, is_of_component, expected) in [
+        ("present", true, "CLOSED".to_owned()),
+        ("present", false, format!("BOOKMARK@{revision}")),
+        ("absent", true, format!("BOOKMARK@{revision}")),
+    ] {
+        let options = WatchOptions {
+            namespace: "ns".into(),
+            fields: FieldSelector::parse(&format!("metadata.name={name}")).unwrap(),
+            allow_bookmarks: true,
+            timeout: Duration::from_millis(500),
+            is_of_component,
+            ..after(revision)
+        };
+        assert_eq!(next(&mut f.watch(options).await).await, expected, "{name}");
     }
 }

@@ -65,8 +65,8 @@ impl Cacher {
                     if o.catch_up && !seeded!(StaleCatchUp) {
                         self.at_least(Read::Newest).await?;
                     }
-                    let unchanged = self.unchanged_until(&selection, revision).filter(|_| o.backfill);
-                    if o.backfill && unchanged.is_none() {
+                    let unchanged = self.unchanged_until(&selection, revision).filter(|_| o.is_of_component);
+                    if o.is_of_component && unchanged.is_none() {
                         self.backfill(revision).await;
                     }
                     (unchanged.unwrap_or(revision), Vec::new())
@@ -156,14 +156,15 @@ impl Cacher {
         };
         state.connected.insert(watcher.id, watcher.clone());
         let is_of_node = o.is_projected && (!watcher.is_wide() || state.objects.len() < QUEUE_MIN);
-        let needs_bookmarks =
-            !(o.is_projected && watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some());
+        // Such a watch resumes by `unchanged_until`. A stock kubelet has one for each ConfigMap and Secret of its pods.
+        let is_of_existing_object = watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some();
+        let needs_bookmarks = !(o.is_of_component && is_of_existing_object);
         let (deadline, pause) = (o.deadline(), self.bookmark_pause(&state, is_of_node));
         drop(state);
         let mut watch = Watch {
             cacher: self.clone(),
             watcher,
-            long_list: (o.is_projected && initial.len() > LONG_LIST_MIN).then(|| self.long_lists.clone()),
+            long_list: (o.is_of_component && initial.len() > LONG_LIST_MIN).then(|| self.long_lists.clone()),
             initial: initial.into_iter(),
             unpaid_bytes: 0,
             after_initial: after_initial.map(Box::new),
@@ -201,6 +202,11 @@ impl Watch {
     /// How many events are ready.
     pub fn backlog(&self) -> usize {
         self.initial.len() + usize::from(self.after_initial.is_some()) + self.watcher.queue.lock().len()
+    }
+
+    /// Returns whether it is one of those that [`Cacher::sends_long_list`] reports.
+    pub fn sends_long_list(&self) -> bool {
+        self.long_list.is_some()
     }
 
     /// The next event. It may be cancelled.

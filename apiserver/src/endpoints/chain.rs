@@ -45,6 +45,22 @@ impl Api {
         address: IpAddr,
         request: Request<Body>,
     ) -> BoxFuture<'static, Response<Body>> {
+        let certified_user = peer.caller.user.as_ref();
+        match certified_user.and_then(|user| self.flow_control.enqueue_watch(&request, user)) {
+            None => self.handle_now(peer, address, request),
+            Some(turn) => Box::pin(async move {
+                let _watch_permit = turn.wait().await;
+                self.handle_now(peer, address, request).await
+            }),
+        }
+    }
+
+    fn handle_now(
+        self: Arc<Self>,
+        peer: Arc<Peer>,
+        address: IpAddr,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Response<Body>> {
         Box::pin(async move {
             if let Some(console) = &self.access.console
                 && super::console::covers(request.uri().path())
@@ -204,7 +220,14 @@ impl FilterChain<'_> {
         self.audit_receipt(authenticated.as_ref().ok()).await?;
         let user = authenticated?;
         // This precedes impersonation, so that nobody gets the privileges of a node's watch by impersonating one.
-        let _watch_permit = flow_control.admit_watch(info, request.uri(), &user).await;
+        // A node with a certificate has had its turn in `Api::handle`.
+        let _watch_permit = if peer.caller.user.is_none()
+            && let Some(turn) = flow_control.enqueue_watch(&request, &user)
+        {
+            turn.wait().await
+        } else {
+            None
+        };
         let tenant = heavy::tenant(&user.name).to_owned();
         let user = self.impersonate(user, request.headers()).await?;
         let timeout = self.timeout()?;

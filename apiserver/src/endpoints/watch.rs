@@ -35,6 +35,12 @@ const PROTOBUF_STREAM: &str = "application/vnd.kubernetes.protobuf;stream=watch"
 /// The unused capacity that an encoded event may keep.
 const SPARE_BYTES_MAX: usize = 8 << 10;
 
+/// An extension of a watch's response, which says that a component is about to read very many objects.
+#[derive(Clone, Copy)]
+pub struct LongFirstList {
+    pub events: usize,
+}
+
 pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
     let (labels, mut fields) = selectors(info)?;
     check_fields(r, &fields)?;
@@ -67,7 +73,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         send_initial_events: initial,
         allow_bookmarks: info.query.flag("allowWatchBookmarks"),
         include_damaged: false,
-        backfill: false,
+        is_of_component: false,
         is_projected: false,
         only_metadata: false,
         catch_up: info.query.flag(keelson_machinery::meta::CATCH_UP_PARAMETER),
@@ -254,7 +260,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         None => None,
     };
     options.is_projected = fields.is_some();
-    options.backfill = fields.is_some() || super::projections::is_component(&call.user);
+    options.is_of_component = fields.is_some() || super::projections::is_component(&call.user);
     // The garbage collector would get every heartbeat. Of other kinds it uses the current resourceVersion.
     options.only_metadata =
         fields.is_some() && wanted.form == Form::PartialMetadata && r.is("coordination.k8s.io", "leases");
@@ -274,6 +280,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
     options.tenant = heavy::charged_tenant(&call.user).to_owned();
     let events = cacher.watch(options).await?;
     let backlog = crate::flow_control::pacing::Backlog(events.backlog());
+    let long_first_list = events.sends_long_list().then_some(LongFirstList { events: backlog.0 });
     let framer = Framer {
         direct,
         fields,
@@ -290,6 +297,9 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         table: Mutex::default(),
     }));
     response.extensions_mut().insert(backlog);
+    if let Some(long_first_list) = long_first_list {
+        response.extensions_mut().insert(long_first_list);
+    }
     let content_type = match wanted.encoding {
         Encoding::Protobuf => PROTOBUF_STREAM,
         _ => "application/json",

@@ -4,13 +4,14 @@
 //!
 //! | | module | whom it holds back | for how long | who is exempt |
 //! |---|---|---|---|---|
-//! | 1 | [`watch_admission`] | the watches of nodes | until the server has time for them; it never rejects | all other users, and a node that already has 16 watches waiting |
+//! | 1 | [`watch_admission`] | the watches of nodes | until the server has time for them; it never rejects | all other users, and a node that already has 512 watches waiting |
 //! | 2 | [`lease_renewals`] | a node that renews its Lease, in a large cluster | until the next round of 100 ms, and up to 20 s under overload; it never rejects | every renewal in a small cluster, and a node's second renewal at the same time |
 //! | 3 | [`fairness`] | every request, by its FlowSchema | until its priority level has free seats, for at most a quarter of its timeout; then 429 | the level `exempt`; logs, exec and the other streams except watches; renewals that step 2 has paced |
 //! | 4 | [`heavy`] | tenants with large objects, long computations, unread responses or very many requests | until the tenant's turn, within the request's timeout; 429 past the tenant's limits | requests of the level `exempt` wait only for their own tenant and get no 429; non-resource requests wait only if they are large themselves |
 //! | 5 | [`pacing`] | long lists, and the initial events of a watch | for one turn before the start, and one after each 64 KiB | short responses; a response that is the only long one waits only before its start |
 //!
-//! Step 1 is [`FlowControl::admit_watch`]. It comes before impersonation, so that only a real node gets its privilege.
+//! Step 1 is [`FlowControl::enqueue_watch`]. It comes before impersonation, so that only a real node gets its privilege.
+//! A node with a certificate waits before the filters, whose state would take 6 KB for each waiting watch.
 //! Steps 2 and 3 are [`FlowControl::admit`], and steps 4 and 5 are [`Permit::run`]. They see the impersonated user,
 //! but a node is charged for the users that it acts as.
 //!
@@ -43,7 +44,7 @@ use pacing::Pacer;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use watch_admission::{WatchAdmission, WatchPermit};
+use watch_admission::{WatchAdmission, WatchTurn};
 
 /// A request may wait in a queue of priority and fairness for its timeout divided by this number.
 const QUEUE_TIME_DIVISOR: u32 = 4;
@@ -111,11 +112,11 @@ impl FlowControl {
         self.reads.gauge.get() + self.writes.gauge.get() > 0
     }
 
-    /// Waits until a node's watch may start, and returns `None` at once for any other request.
+    /// Queues a node's watch, and returns `None` for any other request.
     ///
     /// `user` is the authenticated user, before any impersonation. The caller holds the permit until it has the response.
-    pub async fn admit_watch(&self, info: &RequestInfo, uri: &http::Uri, user: &UserInfo) -> Option<WatchPermit> {
-        self.watch_admission.admit(info, uri, user).await
+    pub fn enqueue_watch<B>(&self, request: &http::Request<B>, user: &UserInfo) -> Option<WatchTurn> {
+        self.watch_admission.enqueue(request, user)
     }
 
     /// Waits until a request may run. Fails with 429 if the server has no room for it.

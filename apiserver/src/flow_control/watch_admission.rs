@@ -5,7 +5,8 @@
 //! and none is rejected.
 
 use crate::registry::Registry;
-use keelson_api_common::{RequestInfo, UserInfo};
+use http::{Method, Request};
+use keelson_api_common::UserInfo;
 use keelson_client::openings::Urgency;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
@@ -17,7 +18,8 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 /// The most watches of one node that wait here. Further ones go straight on to priority and fairness.
-const WAITING_PER_NODE_MAX: usize = 16;
+/// A stock kubelet resumes all its watches at once, and has one for each ConfigMap and Secret of its pods.
+const WAITING_PER_NODE_MAX: usize = 512;
 /// The watches that a round admits for each thread. A round follows each pass of the runtime over its other tasks.
 const ROUND_PER_THREAD_MIN: usize = 2;
 /// On a busy server, a round admits one more watch for each thread and each such interval since the last round.
@@ -129,17 +131,26 @@ impl WatchAdmission {
         }
     }
 
-    /// Waits for the turn of a node's watch. Returns `None` at once for any other request.
-    pub async fn admit(&self, info: &RequestInfo, uri: &http::Uri, user: &UserInfo) -> Option<WatchPermit> {
-        if info.verb == "watch"
-            && let Some(node) = keelson_auth::node::name_of(user)
-            && let Some(urgency) = uri.path_and_query().and_then(|target| Urgency::of(target.as_str()))
-        {
-            let permit_receiver = self.state.queues.lock().push(node, urgency);
-            self.state.watch_arrived.notify_one();
-            return permit_receiver.await.ok();
+    /// Queues a node's watch, and returns the wait for its turn. Returns `None` for any other request.
+    pub fn enqueue<B>(&self, request: &Request<B>, user: &UserInfo) -> Option<WatchTurn> {
+        if request.method() != Method::GET {
+            return None;
         }
-        None
+        let node = keelson_auth::node::name_of(user)?;
+        let urgency = Urgency::of(request.uri().path_and_query()?.as_str())?;
+        let permit_receiver = self.state.queues.lock().push(node, urgency);
+        self.state.watch_arrived.notify_one();
+        Some(WatchTurn(permit_receiver))
+    }
+}
+
+/// The place of a watch in its queue.
+pub struct WatchTurn(oneshot::Receiver<WatchPermit>);
+
+impl WatchTurn {
+    /// Waits until the watch may start. There is no permit if its node has too many watches waiting.
+    pub async fn wait(self) -> Option<WatchPermit> {
+        self.0.await.ok()
     }
 }
 
@@ -179,7 +190,9 @@ mod tests {
     #[test]
     fn pods_come_first_and_one_node_cannot_fill_the_queue() {
         let mut queues = WatchQueues::default();
-        let mut flood: Vec<_> = (0..100).map(|_| queues.push("a", Urgency::Other)).collect();
+        let mut flood: Vec<_> = (0..2 * WAITING_PER_NODE_MAX)
+            .map(|_| queues.push("a", Urgency::Other))
+            .collect();
         let traffic = queues.push("b", Urgency::Traffic);
         let pods = queues.push("b", Urgency::Pods);
         for mut receiver in [pods, traffic] {

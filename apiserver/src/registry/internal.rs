@@ -285,7 +285,7 @@ impl Registry {
                 send_initial_events: None,
                 allow_bookmarks: true,
                 include_damaged: false,
-                backfill: false,
+                is_of_component: false,
                 is_projected: false,
                 only_metadata: false,
                 catch_up: false,
