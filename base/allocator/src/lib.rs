@@ -7,11 +7,16 @@
 //!
 //! Invariant: the layout alone decides where a block comes from.
 
+mod immediate_purge;
+
+pub use immediate_purge::ImmediatePurge;
+
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::ptr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The step between the sizes of small blocks, and their alignment.
 const STEP: usize = 16;
@@ -62,15 +67,32 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
+/// The number of calls of [`release_free_pages`] so far.
+static RELEASE_COUNT: AtomicUsize = AtomicUsize::new(0);
+
 /// Returns the free pages of both allocators to the kernel. The system's allocator holds buffers and all of RocksDB.
 ///
 /// By itself, glibc releases only the end of each of its heaps, so one live block keeps all the free ones below it.
 pub fn release_free_pages() {
+    RELEASE_COUNT.fetch_add(1, Ordering::Relaxed);
     mi_collect(true);
     #[cfg(target_env = "gnu")]
     // SAFETY: it has no preconditions, and touches only free blocks.
     unsafe {
         libc::malloc_trim(0);
+    }
+}
+
+/// Gives up the calling thread's free blocks and empty pages, once after each call of [`release_free_pages`], which cannot
+/// reach them. A thread that lives long calls it before it sleeps.
+pub fn release_thread_cache_if_due() {
+    thread_local! {
+        static SEEN_RELEASE_COUNT: Cell<usize> = const { Cell::new(0) };
+    }
+    let count = RELEASE_COUNT.load(Ordering::Relaxed);
+    if SEEN_RELEASE_COUNT.replace(count) != count {
+        FREED.with(Freed::give_back);
+        mi_collect(false);
     }
 }
 
@@ -112,11 +134,25 @@ thread_local! {
     };
 }
 
+/// Starts to load a block into the processor's cache. It does nothing with a null pointer.
+#[inline(always)]
+fn prefetch(block: *const u8) {
+    #[cfg(target_arch = "x86_64")]
+    // SAFETY: every such processor has the instruction, which never faults.
+    unsafe {
+        std::arch::x86_64::_mm_prefetch(block.cast(), std::arch::x86_64::_MM_HINT_T0);
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    let _ = block;
+}
+
 impl Freed {
     fn pop(&self, class: usize) -> Option<*mut u8> {
         let block = Some(self.tops[class].get()).filter(|block| !block.is_null())?;
         // SAFETY: `push` has written it, and nobody else has the block.
-        self.tops[class].set(unsafe { block.cast::<*mut u8>().read() });
+        let next = unsafe { block.cast::<*mut u8>().read() };
+        prefetch(next);
+        self.tops[class].set(next);
         self.bytes.set(self.bytes.get() - layout_of(class).size());
         Some(block)
     }
@@ -224,6 +260,20 @@ mod tests {
         })
         .join()
         .unwrap();
+    }
+
+    #[test]
+    fn a_thread_gives_up_its_blocks_once_after_each_release() {
+        let held_after_use = || {
+            drop(std::hint::black_box(Box::new([1_u8; 256])));
+            release_thread_cache_if_due();
+            FREED.with(|freed| freed.bytes.get())
+        };
+        for _ in 0..2 {
+            release_free_pages();
+            assert_eq!(held_after_use(), 0);
+            assert_eq!(held_after_use(), 256);
+        }
     }
 
     #[test]

@@ -234,6 +234,8 @@ pub fn run() -> Result<()> {
     if let Some(outcome) = cluster_name.and_then(|name| forwarding::run(&parsed.command, name)) {
         return outcome;
     }
+    // The definitions of all flags take over a megabyte, and a server runs for months.
+    drop((command, matches));
     match parsed.command {
         Command::Up(args) => up::run(&args),
         Command::Down(args) => down::run(&args),

@@ -76,6 +76,7 @@ const IN_PROCESS: &str = "in-process";
 /// Starts everything and returns at once.
 pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Result<Cluster> {
     let stop = CancellationToken::new();
+    free_memory::start(stop.clone());
     for (component, arguments) in [
         ("kube-apiserver", &state.apiserver_args),
         ("kube-controller-manager", &state.master.kube_controller_manager_arg),
@@ -93,7 +94,6 @@ pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Resu
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
     requests::start(&ctx);
-    free_memory::start(stop.clone());
     cluster_settings::start(&ctx, &ready);
     if let Some(master) = &ctx.master {
         helm::start(&ctx, master, &ready);

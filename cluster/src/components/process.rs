@@ -231,6 +231,7 @@ impl Process<'_> {
             .worker_threads(threads)
             // Up to 16 threads serve the API server's heavy requests, and one for each core loads its caches.
             .max_blocking_threads(32 + threads)
+            .on_thread_park(keelson_allocator::release_thread_cache_if_due)
             .enable_all()
             .build()
             .context(|| "start the runtime")?;
