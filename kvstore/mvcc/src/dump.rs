@@ -79,8 +79,9 @@ impl State {
 }
 
 impl Dump {
-    /// What [`Dump::next_version`] will give, with lengths in place of records. It takes 16 bytes for each version.
-    pub fn lengths(&self) -> impl Iterator<Item = (Version, usize)> + use<> {
+    /// What [`Dump::next_version`] will give, with lengths in place of records. It takes 32 bytes for each version,
+    /// and makes that method faster.
+    pub fn lengths(&mut self) -> impl Iterator<Item = (Version, usize)> + use<> {
         let (
             Holdings {
                 revision, compacted, ..
@@ -108,6 +109,8 @@ impl Dump {
             false
         });
         all.sort_unstable();
+        let revisions = all.iter().map(|(main, sub, _)| Rev::new(*main, sub >> 1));
+        self.history.set_counted_revisions(revisions.collect());
         all.into_iter().map(|(main, sub, bytes)| {
             (
                 Version {

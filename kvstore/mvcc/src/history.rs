@@ -11,7 +11,9 @@ use crate::store::{State, Store, decode_record};
 use bytes::Bytes;
 use keelson_proto::mvccpb::KeyValue;
 use prost::Message;
+use std::iter::Peekable;
 use std::sync::Arc;
+use std::vec;
 
 /// Records read at once, counted or not.
 const SLICE_RECORDS_MAX: usize = 256;
@@ -51,6 +53,8 @@ pub struct History {
     generation: u64,
     rule: Rule,
     from: Option<Rev>,
+    /// The revisions that count and are still to come, if the walker has listed them.
+    listed: Option<Peekable<vec::IntoIter<Rev>>>,
 }
 
 /// What a step of a walk gave.
@@ -70,7 +74,13 @@ impl History {
             generation: state.generation,
             rule,
             from: Some(Rev::default()),
+            listed: None,
         }
+    }
+
+    /// Names all revisions that count, in ascending order. That saves a search of the index for each record.
+    pub fn set_counted_revisions(&mut self, revisions: Vec<Rev>) {
+        self.listed = Some(revisions.into_iter().peekable());
     }
 
     /// Changes the revision at which is asked what is seen.
@@ -103,6 +113,14 @@ impl History {
             .into_iter()
             .map(|(version, place)| (version, records.slice(place)))
             .peekable();
+        if let Some(listed) = &mut self.listed {
+            for (version, record) in slice.by_ref() {
+                while listed.next_if(|revision| *revision < version.rev).is_some() {}
+                if listed.next_if_eq(&version.rev).is_some() {
+                    counted.push((version, record));
+                }
+            }
+        }
         while slice
             .peek()
             .is_some_and(|(version, _)| version.rev.main <= self.rule.compacted)

@@ -178,11 +178,14 @@ fn a_dump_knows_its_lengths_wherever_the_compaction_is() {
         if is_trimmed {
             trim(&store);
         }
-        let mut dump = store.dump();
+        let mut measured = store.dump();
+        let unmeasured = store.dump();
         run(&store, &put("a", "later", 0));
-        let lengths = Vec::from_iter(dump.lengths());
-        let given =
-            std::iter::from_fn(|| dump.next_version().unwrap()).map(|(version, record)| (version, record.len()));
-        assert_eq!(lengths, Vec::from_iter(given), "compacted at {compacted}");
+        let lengths = Vec::from_iter(measured.lengths());
+        for mut dump in [measured, unmeasured] {
+            let given =
+                std::iter::from_fn(|| dump.next_version().unwrap()).map(|(version, record)| (version, record.len()));
+            assert_eq!(lengths, Vec::from_iter(given), "compacted at {compacted}");
+        }
     }
 }

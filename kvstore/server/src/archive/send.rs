@@ -91,7 +91,7 @@ fn build(
     members: &[pb::Member],
     to: mpsc::Sender<Run>,
 ) -> Result<(u64, AppliedState), ArchiveError> {
-    let dump = store.dump();
+    let mut dump = store.dump();
     let applied = dump.holdings.applied.clone();
     let contents = contents(&dump.holdings, members);
     let mut plan = FileSink::stream(io::sink(), None)?;
