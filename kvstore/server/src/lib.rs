@@ -50,6 +50,7 @@ mod overflow;
 mod peer;
 mod piece_reader;
 mod pieces;
+mod processor_time;
 mod quota;
 mod range;
 #[cfg(test)]

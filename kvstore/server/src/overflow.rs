@@ -5,10 +5,10 @@
 //!
 //! A connection moves as a future. Its socket stays registered with the first thread, which wakes it.
 
+use crate::processor_time::ProcessorTime;
 use futures::future::BoxFuture;
 use keelson_net::ThreadPool;
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -26,23 +26,6 @@ const RELIEVED_PROCESS_SHARE: f64 = 0.8;
 enum Place {
     FirstThread,
     SecondThread,
-}
-
-/// The processor time that the calling thread and its process have used.
-#[derive(Clone, Copy, Default)]
-struct ProcessorTime {
-    thread: Duration,
-    process: Duration,
-}
-
-impl ProcessorTime {
-    fn now() -> ProcessorTime {
-        let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
-        ProcessorTime {
-            thread: read(ClockId::ThreadCPUTime),
-            process: read(ClockId::ProcessCPUTime),
-        }
-    }
 }
 
 /// A reading of the clocks.

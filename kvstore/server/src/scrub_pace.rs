@@ -1,6 +1,6 @@
 //! The pace of a scrub, which rests after each step, and for longer while the process has other work.
 
-use rustix::time::{ClockId, clock_gettime};
+use crate::processor_time::ProcessorTime;
 use std::time::{Duration, Instant};
 
 /// The size of one step. With [`IDLE_REST`], it limits the scrub to about 30 MiB a second.
@@ -24,10 +24,10 @@ pub struct LoadReading {
 impl LoadReading {
     /// Reads the clocks. Call it on the scrub's thread.
     pub fn now() -> LoadReading {
-        let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
+        let used = ProcessorTime::now();
         LoadReading {
             taken_at: Instant::now(),
-            other_threads_time: read(ClockId::ProcessCPUTime).saturating_sub(read(ClockId::ThreadCPUTime)),
+            other_threads_time: used.process.saturating_sub(used.thread),
         }
     }
 }
