@@ -93,10 +93,17 @@ pub const ALL: &[Workload] = &[
     row("watch-resumed-1000000", resumed, 100_000, 256),
 ];
 
-/// Revisions of the workload's keys, round after round of them.
+/// Fills an aged store. With fewer keys than [`REVISIONS`], the rest are random updates, and their history stays.
 fn fill(cluster: &Cluster, workload: &Workload) -> io::Result<()> {
     let data = workload.data;
-    let put = |n: u64, out: &mut Vec<u8>| ask::put(n % data.keys, ask::value(n, data.value), out);
+    if data.keys >= REVISIONS {
+        return fill::fill(cluster, &data).map(|_| ());
+    }
+    let mut random = Random::new(5);
+    let put = |n: u64, out: &mut Vec<u8>| {
+        let key = if n < data.keys { n } else { random.below(data.keys) };
+        ask::put(key, ask::value(n, data.value), out);
+    };
     fill::puts(cluster, REVISIONS, put).map(|_| ())
 }
 
