@@ -373,3 +373,18 @@ async fn the_accounts_of_one_namespace_cannot_take_a_level_from_others() {
     assert!(seats <= 60, "one tenant has {seats} seats");
     drop(hanging);
 }
+
+#[tokio::test]
+async fn a_kubelet_that_resumes_more_watches_than_its_queues_hold_has_none_refused() {
+    let cluster = with_seats(1).await;
+    let node = cluster.node("n1");
+    let (release, _response) = hang(&node);
+    reaches(&cluster, "current_executing_requests", "\"system\"", 1).await;
+    let watches = (0..500).map(|_| node.watch("/apis/storage.k8s.io/v1/csidrivers?watch=true"));
+    let release_after_they_have_arrived = async {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        drop(release);
+    };
+    tokio::join!(futures::future::join_all(watches), release_after_they_have_arrived);
+    assert_eq!(metric(&cluster, "rejected_requests_total", "\"system\"").await, 0);
+}

@@ -1,5 +1,5 @@
 //! What a kubelet may read and write: its own, and what its pods need.
-use super::harness::{Cluster, Store, User, node_of};
+use super::harness::{Cluster, User, node_of};
 use super::*;
 
 const SECRETS: &str = "/api/v1/namespaces/default/secrets";
@@ -173,16 +173,4 @@ async fn a_kubelet_gets_tokens_for_its_pods_only() {
     ] {
         ask(account, spec).await.assert_refused(403, why);
     }
-}
-
-#[tokio::test]
-async fn a_kubelet_that_resumes_hundreds_of_watches_at_once_has_none_refused() {
-    let cluster = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |options| {
-        options.limits.reads_in_flight = 1;
-        options.limits.writes_in_flight = 0;
-    })
-    .await;
-    let node = cluster.node("n1");
-    let watches = (0..500).map(|_| node.watch("/apis/storage.k8s.io/v1/csidrivers?watch=true"));
-    assert_eq!(futures::future::join_all(watches).await.len(), 500);
 }
