@@ -382,7 +382,12 @@ async fn a_kubelet_that_resumes_more_watches_than_its_queues_hold_has_none_refus
     reaches(&cluster, "current_executing_requests", "\"system\"", 1).await;
     let watches = (0..500).map(|_| node.watch("/apis/storage.k8s.io/v1/csidrivers?watch=true"));
     let release_after_they_have_arrived = async {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        // The level may have borrowed a second seat, and then no watch has to queue.
+        until("a watch is queued or has started", async || {
+            metric(&cluster, "current_inqueue_requests", "\"system\"").await > 0
+                || metric(&cluster, "dispatched_requests_total", "\"system\"").await > 1
+        })
+        .await;
         drop(release);
     };
     tokio::join!(futures::future::join_all(watches), release_after_they_have_arrived);
