@@ -33,7 +33,8 @@ const BYTES_PER_SYNC: u64 = 1 << 20;
 /// Files of tables that are open at once: half of what the process may open, between these.
 const OPEN_FILES_MIN: u64 = 256;
 const OPEN_FILES_MAX: u64 = 4096;
-const BLOCK_BYTES: usize = 16 << 10;
+/// A record that is not cached costs the reading, checking and decompressing of a block of this size.
+const BLOCK_BYTES: usize = 8 << 10;
 const INFO_LOG_BYTES_MAX: usize = 1 << 20;
 const INFO_LOG_FILES_MAX: usize = 2;
 /// `key` is read at a start only, all of it, in as many parts as there are processors: its files say where they begin.
