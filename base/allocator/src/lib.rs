@@ -8,8 +8,10 @@
 //! Invariant: the layout alone decides where a block comes from.
 
 mod immediate_purge;
+mod page_size;
 
 pub use immediate_purge::ImmediatePurge;
+pub use page_size::{begin_with_small_pages, switch_to_huge_pages};
 
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -25,31 +27,6 @@ const CLASSES: usize = 128;
 /// A thread that holds more gives all of them back.
 const FREED_BYTES_MAX: usize = 1 << 20;
 const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
-
-const HUGE_PAGE_BYTES: usize = 2 << 20;
-/// The heap of a small cluster fits in this much, and touches half of it.
-const SMALL_HEAP_BYTES: usize = 32 << 20;
-
-/// Keeps huge pages out of the beginning of mimalloc's heap. Call it first in `main`.
-///
-/// What grows beyond still gets them. mimalloc's own switch would also take them from the process's containers.
-pub fn begin_with_small_pages() {
-    // The first block comes before the advice. With huge pages, it would make the kernel clear 4 MiB.
-    let has_paused = rustix::thread::transparent_huge_pages_are_disabled() == Ok(false)
-        && rustix::thread::disable_transparent_huge_pages(true).is_ok();
-    // SAFETY: the block goes back with its layout, and this advice changes no content, wherever it points.
-    unsafe {
-        let block = MiMalloc.alloc(layout_of(0));
-        let start = block.map_addr(|address| address & !(HUGE_PAGE_BYTES - 1));
-        // A kernel without huge pages refuses it.
-        let _ = rustix::mm::madvise(start.cast(), SMALL_HEAP_BYTES, rustix::mm::Advice::LinuxNoHugepage);
-        MiMalloc.dealloc(block, layout_of(0));
-    }
-    if has_paused {
-        // The same call has just succeeded.
-        let _ = rustix::thread::disable_transparent_huge_pages(false);
-    }
-}
 
 /// Gives the system's allocator one arena for each processor. Call it before any thread starts.
 ///
@@ -274,13 +251,6 @@ mod tests {
             assert_eq!(held_after_use(), 0);
             assert_eq!(held_after_use(), 256);
         }
-    }
-
-    #[test]
-    fn child_processes_keep_their_huge_pages() {
-        let before = rustix::thread::transparent_huge_pages_are_disabled();
-        begin_with_small_pages();
-        assert_eq!(rustix::thread::transparent_huge_pages_are_disabled(), before);
     }
 
     #[test]

@@ -166,6 +166,7 @@ pub fn datastore() -> Option<std::process::ExitCode> {
     if !keelson_kvstore_cli::is_etcd(&program) && args.next()? != "kvstore" {
         return None;
     }
+    keelson_allocator::switch_to_huge_pages();
     Some(keelson_kvstore_cli::main(&program, args.collect()))
 }
 
@@ -281,7 +282,10 @@ pub fn run() -> Result<()> {
         Command::Upgrade(args) => upgrade::run(&args),
         Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),
         Command::PodNetwork(args) => pod_network::run(args),
-        Command::KubeApiserver(args) => keelson_standalone::run(Component::Apiserver(args)),
+        Command::KubeApiserver(args) => {
+            keelson_allocator::switch_to_huge_pages();
+            keelson_standalone::run(Component::Apiserver(args))
+        }
         Command::KubeControllerManager(args) => keelson_standalone::run(Component::ControllerManager(args)),
         Command::KubeScheduler(args) => keelson_standalone::run(Component::Scheduler(args)),
         Command::KubeProxy(args) => keelson_standalone::kube_proxy::run(*args),
