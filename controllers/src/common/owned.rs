@@ -126,7 +126,7 @@ impl<O: Owner> Owned<O> {
         let handler = frame.clone();
         owners.on_event(move |event| handler.on_owner(event));
         let handler = frame.clone();
-        children.on_later_event(move |event| handler.on_child(event));
+        children.on_event_once_synced(move |event| handler.on_child(event));
         frame
     }
 

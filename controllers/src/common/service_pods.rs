@@ -36,11 +36,11 @@ pub fn selected(pods: &Store<SlimPod>, service: &Service) -> Vec<Arc<SlimPod>> {
     found
 }
 
-/// Queues the Services whose endpoints a change of a pod concerns.
+/// Queues the Services whose endpoints a change of a pod concerns. The caller queues every Service at its start.
 pub fn follow_pods(pods: &InformerHandle<SlimPod>, services: Store<Service>, queue: WorkQueue<String>) {
     by_label::index_labels(&pods.store());
     by_label::index_selectors(&services, selector);
-    pods.on_event(move |event| {
+    pods.on_event_once_synced(move |event| {
         let relabelled = match event {
             Event::Updated(old, new) if !matters(old, new) => return,
             Event::Updated(old, new) if old.metadata.labels != new.metadata.labels => Some(old),

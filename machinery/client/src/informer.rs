@@ -242,6 +242,16 @@ impl<K: HasMeta> InformerHandle<K> {
         self.shared
             .add_handler(erased::handler(f), shared::Since::Now, self.scope.as_ref());
     }
+    /// Like [`Self::on_later_event`], and also without events for the rest of the first list. It is for a controller that
+    /// waits for that list and then reconciles everything anyway.
+    pub fn on_event_once_synced(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
+        let synced = self.shared.synced.subscribe();
+        self.on_later_event(move |event| {
+            if *synced.borrow() {
+                f(event);
+            }
+        });
+    }
 }
 
 async fn wait(mut synced: watch::Receiver<bool>) {

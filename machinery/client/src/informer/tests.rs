@@ -83,6 +83,17 @@ impl Rig {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_handler_that_waits_for_the_first_list_hears_only_what_follows_it() {
+    let mut rig = rig();
+    let (sender, mut events) = mpsc::unbounded_channel();
+    rig.handle
+        .on_event_once_synced(move |event| sender.send(text(event)).unwrap());
+    let watch = rig.synced().await;
+    watch.send("MODIFIED", cm("a", 6));
+    assert_eq!(events.recv().await.unwrap(), "a@3>a@6");
+}
+
+#[tokio::test(start_paused = true)]
 async fn watch_list_fills_the_store_and_goes_on() {
     let mut r = rig();
     let q = r.fake.next().await;
