@@ -169,7 +169,8 @@ fn index_confirmed_by_pair(state: &RaftState<Types>, pair: [u64; 2], follower_vo
     if !voter_sets.iter().all(is_majority) {
         return None;
     }
-    // Until an entry of its own term is committed, a leader does not know how far its predecessors got.
+    // Until an entry of its own term is committed, a leader does not know how far its predecessors got. openraft then
+    // reports no commit at all, but does not promise that.
     let committed = entry_id(state.cluster_committed()?);
     (committed.term == vote.leader_id.term).then_some(committed.index)
 }
