@@ -32,9 +32,11 @@ mod tls;
 mod tools;
 mod urls;
 mod validate;
+mod value_cache;
 mod version;
 
 pub use help::flags as flag_help;
+pub use value_cache::{VALUE_CACHE_SIZES, value_cache_limit_bytes};
 
 use args::UsageError;
 use keelson_print::eprintln;

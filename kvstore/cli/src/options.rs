@@ -58,15 +58,9 @@ pub fn build(s: &Settings, data_dir: &Path) -> Result<Options, String> {
 
 /// Returns the member's threads and value cache.
 pub fn tuning(settings: &Settings) -> keelson_kvstore::Tuning {
-    /// The default limit of the value cache is the memory divided by this.
-    const MEMORY_PARTS: u64 = 10;
-    let default_cache_bytes = || crate::memory_limit::memory_limit_bytes().map(|bytes| bytes / MEMORY_PARTS);
-    let cache_bytes = u64::try_from(settings.value_cache_bytes)
-        .ok()
-        .or_else(default_cache_bytes);
     let mut tuning = keelson_kvstore::Tuning::default();
     tuning.serving_threads = usize::try_from(settings.serving_threads).unwrap_or(usize::MAX);
-    tuning.value_cache_bytes = cache_bytes.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+    tuning.value_cache_bytes = crate::value_cache_limit_bytes(settings.value_cache_bytes);
     tuning
 }
 

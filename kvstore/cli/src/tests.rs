@@ -330,3 +330,15 @@ fn contradictions_of_tls_are_refused() {
         "cannot listen on TLS for 127.0.0.1:2380: KeyFile and CertFile are not presented",
     );
 }
+
+#[test]
+fn only_a_value_cache_that_is_larger_than_the_memory_gets_a_warning() {
+    let notice_count = |bytes: i64| {
+        load(&format!("--value-cache-bytes={bytes}"), "", "")
+            .unwrap()
+            .notices
+            .len()
+    };
+    assert_eq!(notice_count(1 << 20), notice_count(-1));
+    assert_eq!(notice_count(i64::MAX), notice_count(-1) + 1);
+}

@@ -207,9 +207,23 @@ fn limits(s: &Settings, notices: &mut Vec<Notice>) -> Result<(), String> {
     }
     if s.value_cache_bytes < -1 {
         return Err(format!(
-            "--value-cache-bytes must be a number of bytes, 0 for no cache, or -1 for a tenth of the memory (set to {})",
+            "--value-cache-bytes must be {} (set to {})",
+            crate::VALUE_CACHE_SIZES,
             s.value_cache_bytes
         ));
+    }
+    if let Ok(cache_bytes) = u64::try_from(s.value_cache_bytes)
+        && let Some(memory_bytes) = crate::memory_limit::memory_limit_bytes()
+        && cache_bytes > memory_bytes
+    {
+        notices.push(
+            Notice::new(
+                Level::Warn,
+                "the value cache may outgrow the memory; lower --value-cache-bytes",
+            )
+            .with("value-cache-bytes", cache_bytes)
+            .with("memory-bytes", memory_bytes),
+        );
     }
     if s.max_learners < 0 {
         return Err(format!(

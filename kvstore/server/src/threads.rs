@@ -118,6 +118,7 @@ impl Threads {
     /// See [`crate::Server::start_with_threads`]. The threads also end with the current runtime, as its tasks would.
     pub fn new(asked: usize) -> Result<Threads, Error> {
         let serving = serving(asked, std::env::var(VARIABLE).ok(), cores())?;
+        tracing::info!(threads = ?serving, "chose the number of serving threads");
         let count = match serving {
             ServingThreads::Fixed(count) => count,
             ServingThreads::ByLoad => 1,

@@ -60,9 +60,14 @@ pub fn options(layout: &Layout, state: &State) -> Result<Options> {
     Ok(options)
 }
 
-/// Returns the size of the member's value cache, with the default threads.
+/// Returns the member's threads and the size of its value cache.
 pub fn tuning(state: &State) -> Result<Tuning> {
+    let flags = EtcdArgs::new(state)?;
+    let cache_bytes = flags
+        .value_cache_bytes
+        .and_then(keelson_kvstore_cli::value_cache_limit_bytes);
     let mut tuning = Tuning::default();
-    tuning.value_cache_bytes = Some(EtcdArgs::new(state)?.value_cache_bytes.unwrap_or(VALUE_CACHE_BYTES));
+    tuning.value_cache_bytes = Some(cache_bytes.unwrap_or(VALUE_CACHE_BYTES));
+    tuning.serving_threads = flags.serving_threads.map_or(0, usize::from);
     Ok(tuning)
 }

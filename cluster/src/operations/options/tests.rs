@@ -116,4 +116,20 @@ fn the_value_cache_is_small_unless_an_etcd_arg_sizes_it() {
         state.master.etcd_arg = vec![format!("value-cache-bytes={bytes}")];
         assert_eq!(cache_bytes(&state), Some(bytes));
     }
+    state.master.etcd_arg = vec!["value-cache-bytes=-1".into()];
+    assert_eq!(cache_bytes(&state), keelson_kvstore_cli::value_cache_limit_bytes(-1));
+    for wrong in ["-2", "64Mi", ""] {
+        state.master.etcd_arg = vec![format!("value-cache-bytes={wrong}")];
+        let error = super::datastore::tuning(&state).map(drop).unwrap_err().to_string();
+        assert!(error.contains("without a unit"), "{error}");
+    }
+}
+
+#[test]
+fn an_etcd_arg_sets_the_serving_threads() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_, mut state) = control_plane_node(directory.path());
+    assert_eq!(super::datastore::tuning(&state).unwrap().serving_threads, 0);
+    state.master.etcd_arg = vec!["serving-threads=3".into()];
+    assert_eq!(super::datastore::tuning(&state).unwrap().serving_threads, 3);
 }

@@ -83,14 +83,25 @@ pub fn shown(args: &[String]) -> String {
     args.join(" ")
 }
 
+/// Returns the error for a flag that a component lacks here. The datastore takes only a few of the flags in its own help.
+fn unknown_flag_message(command: &Command) -> String {
+    const LISTED_FLAGS_MAX: usize = 10;
+    let shown_flags = command.get_arguments().filter(|flag| !flag.is_hide_set());
+    let names: Vec<&str> = shown_flags.filter_map(|flag| flag.get_long()).collect();
+    if names.len() <= LISTED_FLAGS_MAX {
+        format!("there is no such flag here; choose one of {}", names.join(", "))
+    } else {
+        "there is no such flag; the component's own help lists its flags, as in `keelson kubelet --help`".into()
+    }
+}
+
 /// Parses one flag. A path becomes absolute, because the next start may be in another directory.
 pub fn parse<A: Args>(text: &str) -> Result<String, String> {
     let arg = text.trim_start_matches('-');
     let command = command::<A>();
     let name = name_of(arg);
     let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
-    let flag =
-        flag.ok_or("there is no such flag; the component's own help lists its flags, as in `keelson kubelet --help`")?;
+    let flag = flag.ok_or_else(|| unknown_flag_message(&command))?;
     let is_path =
         flag.get_value_hint() == ValueHint::AnyPath || ["config", "config-dir", "resolv-conf"].contains(&name);
     match arg.split_once('=') {

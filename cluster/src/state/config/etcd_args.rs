@@ -17,8 +17,10 @@ pub struct EtcdArgs {
     pub max_request_bytes: Option<u32>,
     #[arg(long, value_parser = clap::value_parser!(u16).range(128..))]
     pub max_txn_ops: Option<u16>,
-    #[arg(long)]
-    pub value_cache_bytes: Option<usize>,
+    #[arg(long, value_parser = parse_value_cache_bytes)]
+    pub value_cache_bytes: Option<i64>,
+    #[arg(long, value_parser = clap::value_parser!(u16).range(0..=256))]
+    pub serving_threads: Option<u16>,
     #[arg(long, hide = true)]
     listen_metrics_urls: Option<String>,
     #[arg(long, hide = true)]
@@ -29,6 +31,11 @@ pub struct EtcdArgs {
     snapshot_count: Option<String>,
     #[arg(long, hide = true)]
     log_level: Option<String>,
+}
+
+fn parse_value_cache_bytes(text: &str) -> std::result::Result<i64, String> {
+    let bytes = text.parse().ok().filter(|bytes| *bytes >= -1);
+    bytes.ok_or_else(|| format!("give {}", keelson_kvstore_cli::VALUE_CACHE_SIZES))
 }
 
 impl EtcdArgs {
@@ -59,5 +66,16 @@ impl EtcdArgs {
     /// Parses this node's `--etcd-arg` flags.
     pub fn new(state: &State) -> Result<EtcdArgs> {
         crate::state::config::arguments::read("etcd-arg", &state.master.etcd_arg, "", &mut Vec::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_flag_of_etcd_is_refused_with_the_accepted_ones() {
+        let error = crate::state::config::arguments::parse::<EtcdArgs>("max-wals=3").unwrap_err();
+        assert!(error.contains("choose one of heartbeat-interval, "), "{error}");
     }
 }

@@ -484,7 +484,7 @@ settings! {
             store: |state, flags| merge_flags(&mut state.master.kube_scheduler_arg, flags);
 
         /// Pass a flag to the datastore: heartbeat-interval, election-timeout, quota-backend-bytes, max-request-bytes,
-        /// max-txn-ops or value-cache-bytes. NAME- removes the flag
+        /// max-txn-ops, serving-threads or value-cache-bytes. NAME- removes the flag
         etcd_arg: Vec<String> = flags_of::<EtcdArgs>(),
             scope: ControlPlane, mutable: true, secret: InFlags, removal: Resets, default: "none",
             store: |state, flags| merge_flags(&mut state.master.etcd_arg, flags);

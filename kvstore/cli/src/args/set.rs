@@ -14,6 +14,13 @@ fn unique(text: &str) -> Vec<String> {
 
 /// Sets what `flag` stands for. The error has no name in it: the caller knows how the value was given.
 pub fn set(settings: &mut Settings, flag: &Flag, text: &str) -> Result<(), String> {
+    parse_into(settings, flag, text).map_err(|problem| match flag.accepted_values {
+        Some(values) => format!("{problem}: give {values}"),
+        None => problem,
+    })
+}
+
+fn parse_into(settings: &mut Settings, flag: &Flag, text: &str) -> Result<(), String> {
     match flag.kind {
         Kind::Text(field) => text.clone_into(field(settings)),
         Kind::Bool(field) => *field(settings) = parse_bool(text).ok_or(PARSE_ERROR)?,

@@ -62,6 +62,8 @@ pub struct Flag {
     pub default: &'static str,
     pub help: &'static str,
     pub effect: Effect,
+    /// The values that an error suggests. The flags of etcd have none, because their errors are etcd's.
+    pub accepted_values: Option<&'static str>,
 }
 
 const fn flag(group: Group, name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
@@ -72,12 +74,17 @@ const fn flag(group: Group, name: &'static str, kind: Kind, default: &'static st
         default,
         help,
         effect: Effect::Full,
+        accepted_values: None,
     }
 }
 
 impl Flag {
     const fn without_effect(mut self, why: &'static str) -> Flag {
         self.effect = Effect::None(why);
+        self
+    }
+    const fn accepting(mut self, values: &'static str) -> Flag {
+        self.accepted_values = Some(values);
         self
     }
     /// Needs no value: `--flag` alone says yes.
@@ -101,8 +108,8 @@ pub static FLAGS: &[Flag] = &[
     flag(Member, "wal-dir", Text(|s| &mut s.wal_dir), "", "Directory for the write-ahead log, if that has a disk of its own."),
     flag(Member, "snapshot-count", Uint(|s| &mut s.snapshot_count), "10000", "Number of applied entries after which the state is flushed and the log is truncated. A value below the default is followed exactly; from the default on, the size of the entries counts too."),
     flag(Member, "snapshot-catchup-entries", Uint(|s| &mut s.snapshot_catchup_entries), "5000", "Number of entries to keep in the log for members that lag behind."),
-    flag(Member, "serving-threads", Uint(|s| &mut s.serving_threads), "0", "Number of threads that serve clients. With 2 or more, Raft and apply also get their own threads. 0 means one for each core; on two cores, the second one serves only while the first is overloaded. Only Keelson has this flag."),
-    flag(Member, "value-cache-bytes", Int(|s| &mut s.value_cache_bytes), "-1", "Number of bytes of memory for the newest value of each key, which reads and lists then need not fetch from the disk. -1 means a tenth of the memory limit of the cgroup or the machine, and 0 turns the cache off. Only Keelson has this flag."),
+    flag(Member, "serving-threads", Uint(|s| &mut s.serving_threads), "0", "Number of threads that serve clients. With 2 or more, Raft and apply also get their own threads. 0 means one for each core; on two cores, the second one serves only while the first is overloaded. Only Keelson has this flag.").accepting("a number of threads, or 0 for one on each core"),
+    flag(Member, "value-cache-bytes", Int(|s| &mut s.value_cache_bytes), "-1", "Number of bytes of memory for the newest value of each key, which reads and lists then need not fetch from the disk. -1 means a tenth of the memory limit of the cgroup or the machine, and 0 turns the cache off. Only Keelson has this flag.").accepting(crate::VALUE_CACHE_SIZES),
     flag(Member, "heartbeat-interval", Uint(|s| &mut s.heartbeat_ms), "100", "Time between the leader's heartbeats, in milliseconds."),
     flag(Member, "election-timeout", Uint(|s| &mut s.election_ms), "1000", "Time without a heartbeat after which a member starts an election, in milliseconds."),
     flag(Member, "initial-election-tick-advance", Bool(|s| &mut s.initial_election_tick_advance), "true", "Start an election sooner right after the member starts.").without_effect("a member that starts waits a full election timeout unless it is alone"),

@@ -265,7 +265,9 @@ fn assign(loaded: &mut Loaded, key: &str, flag: &Flag, value: &Value) -> Result<
             _ => return wrong("true or false"),
         },
         (Kind::Bool(_), _) => return wrong("true or false"),
-        (Kind::Uint(_) | Kind::Uint32(_) | Kind::Int(_), value) if !value.is_number() => return wrong("a number"),
+        (Kind::Uint(_) | Kind::Uint32(_) | Kind::Int(_), value) if !value.is_number() => {
+            return wrong(flag.accepted_values.unwrap_or("a number"));
+        }
         // Its own check comes later, with etcd's message for the file.
         (Kind::Choice(_, field), Value::String(text)) => text.clone_into(field(settings)),
         (Kind::Urls(_) | Kind::Origins(_), Value::String(text)) => {

@@ -380,3 +380,22 @@ fn a_negative_size_of_the_value_cache() {
         "{reason}"
     );
 }
+
+#[test]
+fn our_own_flags_name_their_values_wherever_a_wrong_one_is_given() {
+    for (flag, value, remedy) in [
+        ("value-cache-bytes", "64Mi", "a number of bytes without a unit"),
+        ("serving-threads", "auto", "a number of threads"),
+    ] {
+        let program = Path::new(OURS);
+        let variable = format!("ETCD_{}", flag.replace('-', "_").to_uppercase());
+        let file = format!("{flag}: {value}");
+        for (_, reason) in [
+            outcome(program, &[format!("--{flag}={value}")], &[]),
+            outcome(program, &[], &[(&variable, value)]),
+            outcome_with(program, &["--config-file=etcd.yaml".to_owned()], &[], &file),
+        ] {
+            assert!(reason.contains(remedy), "{reason}");
+        }
+    }
+}
