@@ -75,8 +75,9 @@ pub fn root(schema: &Field, has_status: bool, is_old: bool, asked: &Asked, error
             Some(why) => unreadable = Some(why),
             None => {
                 let wrong = structural::validate(schema);
-                // A schema that cannot be parsed has an error of its own.
+                // Only defaults and rules need the parsed form. A schema that cannot be parsed has an error of its own.
                 if wrong.is_empty()
+                    && any(schema.value, &has_default_or_rules)
                     && let Ok(parsed) = read::Schema::from_json(schema.value)
                 {
                     let before = errors.len();
@@ -107,6 +108,11 @@ pub fn root(schema: &Field, has_status: bool, is_old: bool, asked: &Asked, error
     if let Some(why) = unreadable.filter(|_| errors.len() == start) {
         schema.invalid_as(&"".into(), &why, errors);
     }
+}
+
+fn has_default_or_rules(schema: &Value) -> bool {
+    let mut keywords = entries(schema).map(|(keyword, _)| keyword.as_str());
+    keywords.any(|keyword| matches!(keyword, "default" | RULES))
 }
 
 fn beside_status(schema: &Field, errors: &mut Errors) {

@@ -64,6 +64,29 @@ fn old_definitions_keep_what_was_allowed() {
 }
 
 #[test]
+fn the_only_default_or_rule_of_a_schema_is_checked_at_any_depth() {
+    let valid = definition(json!({"type": "string"}));
+    let wrong_default = json!({"type": "string", "default": 1});
+    let wrong_rule = json!({"type": "string", "x-kubernetes-validations": [{"rule": "self.missing"}]});
+    for (leaf, keyword) in [
+        (&wrong_default, "default"),
+        (&wrong_rule, "x-kubernetes-validations[0].rule"),
+    ] {
+        let list = json!({"type": "array", "items": leaf});
+        let object = json!({"type": "object", "properties": {"q": list}});
+        for (property, path) in [(leaf, "p"), (&list, "p.items"), (&object, "p.properties[q].items")] {
+            let errors = update(&valid, &definition(property.clone()));
+            assert_eq!(errors, [format!("{path}.{keyword}")]);
+        }
+    }
+    let map = definition(json!({"type": "object", "additionalProperties": wrong_rule}));
+    assert_eq!(
+        update(&valid, &map),
+        ["p.additionalProperties.x-kubernetes-validations[0].rule"]
+    );
+}
+
+#[test]
 fn what_is_established_keeps_its_kind() {
     let mut old = definition(json!({"type": "string"}));
     let mut new = old.clone();
