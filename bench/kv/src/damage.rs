@@ -44,6 +44,7 @@ fn filled(site: &Site<'_>) -> io::Result<Cluster> {
     let mut cluster = Cluster::start(site.kind, site.workload.data.members, site.dir)?;
     is_set(&cluster, SCRUBBED)?;
     fill::fill(&cluster, &site.workload.data)?;
+    cluster.wait_until_quiet()?;
     cluster.stop()?;
     Ok(cluster)
 }
@@ -53,6 +54,8 @@ pub fn during_scrub(site: &Site<'_>) -> io::Result<Sample> {
     let mut cluster = filled(site)?;
     cluster.run()?;
     let began = Instant::now();
+    // A start also fills the value cache, which is not what this row measures. The scrub is light enough to count as quiet.
+    cluster.wait_until_quiet()?;
     load(&cluster, Until::Elapsed(WARM_UP))?;
     let before = cluster.usage()?;
     let meanwhile = load(&cluster, Until::Elapsed(site.time))?;

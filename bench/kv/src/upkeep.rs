@@ -210,6 +210,8 @@ fn under_load(site: &Site<'_>, upkeep: Upkeep) -> io::Result<Sample> {
     if matches!(upkeep, Upkeep::Defragment) {
         compact(&address)?;
     }
+    // The merges that follow a compaction would disturb the puts that are the baseline.
+    cluster.wait_until_quiet()?;
     load(&cluster, Until::Elapsed(site.time / 5))?;
     let idle = load(&cluster, Until::Elapsed(site.time))?;
     let before = cluster.usage()?;
