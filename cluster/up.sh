@@ -74,7 +74,7 @@ else
 fi
 
 phase "[3/4] compiling, as $build_user"
-[ "$profile" = debug ] || say "the first optimized build takes 20 to 45 minutes on two cores; --quick is much faster"
+[ "$profile" = debug ] || say "the first optimized build takes 10 to 45 minutes on two cores; --quick is much faster"
 with_heartbeat "still compiling; RocksDB (librocksdb-sys) alone takes several minutes, once for each machine" need_binary "$profile"
 
 install_binary
