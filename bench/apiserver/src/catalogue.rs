@@ -66,6 +66,7 @@ pub const ALL: &[Workload] = &[
     of("create-pod", Load::Create, 1, true, &[Rate(7.0)]),
     of("create-pod-x100", Load::Create, 100, false, &[Rate(4.0)]),
     of("create-pod-policies", Load::CreateUnderPolicies, 1, false, &[]),
+    of("create-pod-policies-x100", Load::CreateUnderPolicies, 100, false, &[]),
     of("update-pod", Load::Update, 1, true, &[Rate(5.5)]),
     of("update-pod-x100", Load::Update, 100, false, &[]),
     of("update-unowned-pod", Load::UpdateUnowned, 1, true, &[]),
@@ -82,6 +83,8 @@ pub const ALL: &[Workload] = &[
         true,
         &[AtMost("memory growth", 20.0)],
     ),
+    of("list-json-x100", Load::List(JSON), 100, false, &[]),
+    of("list-protobuf-x100", Load::List(PROTOBUF), 100, false, &[]),
     of(
         "heartbeat-x200",
         Load::Heartbeat,

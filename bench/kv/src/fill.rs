@@ -64,9 +64,19 @@ pub fn puts(cluster: &Cluster, puts: u64, next: impl FnMut(u64, &mut Vec<u8>)) -
     put_all(cluster, puts, &mut Simple(next))
 }
 
+/// Returns the numbers of so many keys in a random order, which is the same for both sides.
+pub fn shuffled_keys(keys: u64) -> Vec<u64> {
+    let mut order: Vec<u64> = (0..keys).collect();
+    let mut random = Random::new(5);
+    for last in (1..order.len()).rev() {
+        order.swap(last, random.below(last as u64 + 1) as usize);
+    }
+    order
+}
+
 /// Writes the keys, each by a put of its own, and ages the store if the data asks for that.
 pub fn fill(cluster: &Cluster, data: &Data) -> io::Result<Filled> {
-    let mut order: Vec<u64> = (0..data.keys).collect();
+    let order: Vec<u64> = (0..data.keys).collect();
     let mut revisions = vec![0; order.len()];
     let mut write_in = |order: &[u64]| {
         let mut calls = Filling {
@@ -80,11 +90,7 @@ pub fn fill(cluster: &Cluster, data: &Data) -> io::Result<Filled> {
     let outcome = write_in(&order)?;
     let used = cluster.usage()?.since(before);
     if data.is_aged && data.keys > 0 {
-        let mut random = Random::new(5);
-        for last in (1..order.len()).rev() {
-            order.swap(last, random.below(last as u64 + 1) as usize);
-        }
-        write_in(&order)?;
+        write_in(&shuffled_keys(data.keys))?;
         crate::upkeep::compact(&cluster.leader()?)?;
     }
     Ok(Filled {

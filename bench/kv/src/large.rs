@@ -1,8 +1,8 @@
 //! A database of 30 GiB beside a small one of the same values: what puts still get, what they cost, how much memory
 //! the member holds, how long it takes to start.
 //!
-//! It needs half as much space again as it fills, and refuses to begin without. Filling takes from a quarter of an
-//! hour (ours) to hours; with `--keep` the filled folder stays, and the next run takes it up where it is.
+//! Both are aged. It needs twice as much space as it fills, and refuses to begin without. Filling takes from a quarter
+//! of an hour (ours) to hours; with `--keep` the filled folder stays, and the next run takes it up where it is.
 
 use crate::fill;
 use crate::load::{Plan, Until, run};
@@ -21,6 +21,10 @@ const CONNECTIONS: usize = 16;
 const STEP_KEYS: u64 = 250_000;
 /// In the folder: how many keys are there.
 const FILLED: &str = "filled";
+/// This file in the database's directory says that all keys were written again and compacted.
+const AGED: &str = "aged";
+/// Ageing compacts this many times, so that the old versions of all keys never take space at once.
+const AGEING_COMPACTIONS: usize = 4;
 
 pub const NAME: &str = "large-database";
 
@@ -79,6 +83,27 @@ fn fill(cluster: &Cluster, dir: &Path, keys: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// Writes every key again in random order, and compacts the history.
+fn age(cluster: &Cluster, dir: &Path, keys: u64) -> io::Result<()> {
+    let order = fill::shuffled_keys(keys);
+    for part in order.chunks(order.len().div_ceil(AGEING_COMPACTIONS).max(1)) {
+        let outcome = fill::puts(cluster, part.len() as u64, |number, out| {
+            let key = part.get(number as usize).copied().unwrap_or_default();
+            ask::put(key, ask::value(keys + key, VALUE_BYTES), out);
+        })?;
+        let compaction_start = Instant::now();
+        crate::upkeep::compact(&cluster.leader()?)?;
+        eprintln!(
+            "{NAME}: {} keys written again, {:.0} puts/s, compacted in {:.1} s, {} MiB on disk",
+            part.len(),
+            outcome.per_second(),
+            compaction_start.elapsed().as_secs_f64(),
+            cluster.disk_bytes()? >> 20
+        );
+    }
+    std::fs::write(dir.join(AGED), "")
+}
+
 /// Puts and gets of keys that are there.
 fn phase(cluster: &Cluster, keys: u64, start: Duration, time: Duration) -> io::Result<Phase> {
     let started_bytes = cluster.usage()?.resident_bytes;
@@ -124,7 +149,7 @@ pub fn measure(kind: &Kind, dir: &Path, settings: &Settings) -> io::Result<Optio
     let place = dir.join(format!("large-{}", kind.name));
     std::fs::create_dir_all(&place)?;
     let missing = keys.saturating_sub(filled(&place)?);
-    let needed = missing.saturating_mul(VALUE_BYTES as u64) / 2 * 3;
+    let needed = missing.saturating_mul(2 * VALUE_BYTES as u64);
     let free = free_bytes(&place)?;
     if free < needed {
         return Err(io::Error::other(format!(
@@ -135,9 +160,10 @@ pub fn measure(kind: &Kind, dir: &Path, settings: &Settings) -> io::Result<Optio
             needed >> 30
         )));
     }
-    if missing > 0 {
+    if missing > 0 || !place.join(AGED).exists() {
         let mut cluster = Cluster::start(kind, 1, &place)?;
         fill(&cluster, &place, keys)?;
+        age(&cluster, &place, keys)?;
         cluster.stop()?;
     }
     if settings.fill_only {
@@ -146,6 +172,7 @@ pub fn measure(kind: &Kind, dir: &Path, settings: &Settings) -> io::Result<Optio
     let small_place = tempfile::tempdir_in(dir)?;
     let mut small = Cluster::start(kind, 1, small_place.path())?;
     fill(&small, small_place.path(), SMALL_KEYS)?;
+    age(&small, small_place.path(), SMALL_KEYS)?;
     small.stop()?;
     let start = small.run()?;
     let small_phase = phase(&small, SMALL_KEYS, start, settings.time)?;
