@@ -13,11 +13,12 @@ use keelson_machinery::status::ApiError;
 use keelson_storage::too_large;
 use keelson_storage::{Error, KeyValue, Revision, Storage};
 use parking_lot::Mutex;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
+mod admission;
 mod backfill;
 mod broadcast;
 mod feed;
@@ -168,6 +169,7 @@ pub struct Cacher {
     /// Each holds a clone.
     long_lists: Arc<()>,
     follower: OnceLock<Arc<dyn Follower>>,
+    is_used_for_admission: AtomicBool,
     /// Locked before `state`.
     broadcasts: broadcast::Broadcasts,
     audience: Arc<broadcast::Audience>,
@@ -219,6 +221,7 @@ impl Cacher {
             next_id: AtomicU64::new(1),
             long_lists: Arc::default(),
             follower: OnceLock::new(),
+            is_used_for_admission: AtomicBool::new(false),
             broadcasts: Default::default(),
             audience: Default::default(),
             backfill_floor: Default::default(),

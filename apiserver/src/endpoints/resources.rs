@@ -100,19 +100,26 @@ impl Call<'_> {
         self.warnings
             .add(self.resource.deprecation.as_ref().map(ToString::to_string));
         let answer = self.answer(body).await;
-        if answer.is_ok()
-            && self.resource.group == keelson_admission::GROUP
-            && !matches!(&*self.info.verb, "get" | "list" | "watch")
-        {
-            // A webhook or policy that was just written applies to the next request.
-            if let Err(error) = async { self.api.registry.cacher(&self.resource)?.caught_up().await }.await {
-                // The write itself has succeeded.
-                tracing::warn!(kind = ?self.resource, %error, "a change of admission is not in force yet");
-            }
+        if answer.is_ok() {
+            self.wait_until_in_force().await;
         }
         let mut response = answer.unwrap_or_else(|e| respond::error(&e, self.wanted.encoding));
         respond::warn(&mut response, &self.warnings.take());
         response
+    }
+
+    /// Lets a write of something from which admission decides apply to the client's next request.
+    async fn wait_until_in_force(&self) {
+        let is_write = !matches!(&*self.info.verb, "get" | "list" | "watch");
+        // Subresources are left out, because nodes write their status all the time.
+        if is_write
+            && self.info.subresource.is_empty()
+            && let Ok(cache) = self.api.registry.cacher(&self.resource)
+            && let Err(error) = cache.wait_until_in_force().await
+        {
+            // The write itself has succeeded.
+            tracing::warn!(kind = ?self.resource, %error, "a change of admission is not in force yet");
+        }
     }
 
     async fn answer(&self, body: Bytes) -> Result<Response<Body>, ApiError> {

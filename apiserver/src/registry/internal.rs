@@ -1,7 +1,7 @@
 //! The registry as the server's own parts use it.
 
 use super::{Registry, WriteRequest};
-use crate::cacher::{EventType, ListOptions, WatchEvent, WatchOptions};
+use crate::cacher::{Cacher, EventType, ListOptions, WatchEvent, WatchOptions};
 use keelson_api_common::UserInfo;
 use keelson_api_common::limits::LIGHT_BYTES_MAX;
 use keelson_kinds::Kind;
@@ -46,6 +46,13 @@ impl Registry {
             warnings: Default::default(),
             options: Default::default(),
         }
+    }
+
+    /// Returns the cache of a kind from which admission decides without asking the datastore.
+    async fn cache_for_admission(&self, kind: &Arc<Kind>) -> Result<Arc<Cacher>, ApiError> {
+        let cache = self.cacher(kind)?;
+        cache.use_for_admission().await?;
+        Ok(cache)
     }
 
     async fn all(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
@@ -114,7 +121,7 @@ impl Objects for Internal {
             resource_version: "0".to_owned(),
             ..ListOptions::default()
         };
-        let page = registry.cacher(resource)?.list(&options).await?;
+        let page = registry.cache_for_admission(resource).await?.list(&options).await?;
         let trees = page.items.iter().map(|object| registry.decoded.tree(resource, object));
         trees.collect()
     }
@@ -159,7 +166,7 @@ impl Objects for Internal {
         keys: &[&'static str],
     ) -> Result<Option<Labels>, ApiError> {
         let registry = self.registry()?;
-        let cache = registry.cacher(resource)?;
+        let cache = registry.cache_for_admission(resource).await?;
         let object = match cache.get("", name, "0").await? {
             None => cache.get("", name, "").await?,
             known => known,
@@ -263,6 +270,7 @@ impl Caches for Registry {
             .fields
             .terms
             .extend((!name.is_empty()).then(|| ("metadata.name".into(), true, name.into())));
+        self.cache_for_admission(kind).await?;
         self.list_trees(kind, options).await
     }
 

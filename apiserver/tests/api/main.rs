@@ -39,6 +39,7 @@ mod generated;
 mod harness;
 mod https;
 mod identity_mocks;
+mod in_force;
 mod insight;
 mod kms_plugin;
 mod kubectl;

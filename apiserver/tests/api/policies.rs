@@ -14,7 +14,7 @@ async fn enforce(admin: &User, name: &str, spec: Value) {
     }
 }
 
-fn on_create(group: &str, version: &str, plural: &str) -> Value {
+pub(super) fn on_create(group: &str, version: &str, plural: &str) -> Value {
     json!({"resourceRules": [{"apiGroups": [group], "apiVersions": [version], "operations": ["CREATE"], "resources": [plural]}]})
 }
 

@@ -7,6 +7,7 @@ use keelson_storage::{Error, Guarded, KeyValue, ListResult, Revision, Storage, V
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const MERGE: &str = "application/merge-patch+json";
@@ -14,7 +15,14 @@ const EARLY: &str = "2026-01-02T03:04:05.000000Z";
 const LATE: &str = "2026-01-02T03:04:15.999999Z";
 
 /// A store whose watches report no change of a key that ends with `-unseen`. It notes the keys that are read.
-struct Lagging(Arc<dyn Storage>, Mutex<Vec<Vec<u8>>>);
+pub(super) struct Lagging(Arc<dyn Storage>, Mutex<Vec<Vec<u8>>>, Duration);
+
+impl Lagging {
+    /// Wraps a store. Its watches report all other changes after the delay.
+    pub(super) fn delayed(store: Arc<dyn Storage>, delay: Duration) -> Arc<Lagging> {
+        Arc::new(Lagging(store, Mutex::default(), delay))
+    }
+}
 
 #[async_trait::async_trait]
 impl Storage for Lagging {
@@ -28,8 +36,12 @@ impl Storage for Lagging {
             self.0.watch(prefix, from, with_previous).await?,
             tokio::sync::mpsc::channel(16),
         );
+        let delay = self.2;
         tokio::spawn(async move {
             while let Some(Ok(mut items)) = all.recv().await {
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
+                }
                 items.retain(|item| !matches!(item, Put { kv: KeyValue { key, .. }, create: false, .. } | Delete { key, .. } if key.ends_with(b"-unseen")));
                 let _ = sender.send(Ok(items)).await;
             }
@@ -68,7 +80,7 @@ impl Storage for Lagging {
 #[tokio::test]
 async fn an_outdated_cache_changes_no_response() {
     let cluster = Cluster::start().await;
-    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
     let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
     let (other, behind) = (cluster.admin(), User(server.transport("admin", &["system:masters"])));
     let cache = async |collection: &str, object| {
@@ -257,7 +269,7 @@ async fn a_renewal_passes_admission() {
 async fn admission_reads_the_cache_but_never_misses_a_write_of_its_own_server() {
     const ACCOUNTS: &str = "/api/v1/namespaces/n-unseen/serviceaccounts";
     let cluster = Cluster::start().await;
-    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
     let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
     let user = User(server.transport("admin", &["system:masters"]));
     user.create("/api/v1/namespaces", json!({"metadata": {"name": "n-unseen"}}))
@@ -285,7 +297,7 @@ async fn a_changed_account_or_priority_class_binds_the_next_pod() {
     const CLASSES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
     const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
     let cluster = Cluster::start().await;
-    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
     let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
     let user = User(server.transport("admin", &["system:masters"]));
     user.create(ACCOUNTS, json!({"metadata": {"name": "app"}})).await;
@@ -315,7 +327,7 @@ async fn a_changed_account_or_priority_class_binds_the_next_pod() {
 #[tokio::test]
 async fn only_the_event_of_a_workers_own_cached_pod_needs_no_read() {
     let cluster = Cluster::start().await;
-    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
     let server = cluster.server_with(store.clone(), super::workers::as_up_does);
     let server = server.await.unwrap();
     let admin = User(server.transport("admin", &["system:masters"]));

@@ -1,0 +1,92 @@
+//! A change of what admission decides from applies to the very next request, however late the watch cache hears of it.
+use super::harness::{Cluster, User};
+use super::policies::on_create;
+use super::shortcuts::Lagging;
+use super::*;
+use std::time::Duration;
+
+const WATCH_DELAY: Duration = Duration::from_millis(50);
+const CLASSES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
+
+/// Starts a cluster, and a second server whose watches are delayed. The user is that server's administrator.
+async fn start_with_delayed_watches() -> (Cluster, keelson_apiserver::Server, User) {
+    let cluster = Cluster::start().await;
+    let store = Lagging::delayed(cluster.storage(), WATCH_DELAY);
+    let server = cluster.server_with(store, |_| {}).await.unwrap();
+    let admin = User(server.transport("admin", &["system:masters"]));
+    admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
+    (cluster, server, admin)
+}
+
+fn pod_on_the_host_network() -> Value {
+    json!({"metadata": {"generateName": "pod-"}, "spec": {"hostNetwork": true, "containers": [{"name": "c", "image": "busybox"}]}})
+}
+
+#[tokio::test]
+async fn a_pod_security_label_applies_to_the_next_pod() {
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    // The cache is loaded before admission first reads it.
+    admin.get(NAMESPACES).await.ok();
+    for (level, code) in [("baseline", 403), ("privileged", 201), ("restricted", 403)] {
+        let labels = json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}});
+        admin.merge(&format!("{NAMESPACES}/default"), labels).await;
+        assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, code, "{level}");
+    }
+}
+
+#[tokio::test]
+async fn the_default_priority_class_applies_to_the_next_pod() {
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    let priority = async || admin.create(PODS, pod_on_the_host_network()).await["spec"]["priority"].clone();
+    let path = format!("{CLASSES}/usual");
+    assert_eq!(priority().await, 0);
+    let class = json!({"metadata": {"name": "usual"}, "value": 7, "globalDefault": true});
+    admin.create(CLASSES, class).await;
+    assert_eq!(priority().await, 7);
+    for (is_default, expected) in [(false, 0), (true, 7)] {
+        admin.merge(&path, json!({"globalDefault": is_default})).await;
+        assert_eq!(priority().await, expected);
+    }
+    admin.delete(&path).await.ok();
+    assert_eq!(priority().await, 0);
+}
+
+#[tokio::test]
+async fn a_policy_and_its_parameter_apply_to_the_next_request() {
+    const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
+    const BINDINGS: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    admin.create(CONFIG_MAPS, config_map("gate", json!({}))).await;
+    let policy = json!({
+        "matchConstraints": on_create("", "v1", "pods"),
+        "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"},
+        "validations": [{"expression": "params.data.state == 'open'"}],
+    });
+    let binding = json!({
+        "policyName": "gate",
+        "paramRef": {"name": "gate", "parameterNotFoundAction": "Deny"},
+        "validationActions": ["Deny"],
+    });
+    for (path, spec) in [(POLICIES, policy), (BINDINGS, binding)] {
+        let object = json!({"metadata": {"name": "gate"}, "spec": spec});
+        admin.create(path, object).await;
+    }
+    for (state, code) in [("closed", 422), ("open", 201), ("closed", 422)] {
+        let data = json!({"data": {"state": state}});
+        admin.merge(&format!("{CONFIG_MAPS}/gate"), data).await;
+        assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, code, "{state}");
+    }
+    admin.delete(&format!("{BINDINGS}/gate")).await.ok();
+    admin.create(PODS, pod_on_the_host_network()).await;
+}
+
+#[tokio::test]
+async fn a_limit_range_applies_to_the_next_pod() {
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    admin.create(PODS, pod_on_the_host_network()).await;
+    let limits = json!([{"type": "Container", "default": {"cpu": "2"}}]);
+    let range = json!({"metadata": {"name": "usual"}, "spec": {"limits": limits}});
+    admin.create("/api/v1/namespaces/default/limitranges", range).await;
+    let created = admin.create(PODS, pod_on_the_host_network()).await;
+    assert_eq!(created["spec"]["containers"][0]["resources"]["limits"]["cpu"], "2");
+}
