@@ -31,6 +31,10 @@ fn quota() {
     let lab = Lab::new();
     let master = lab.add("master");
     master.refuses("keelson up --quota-backend-bytes 1Mi", "at least 16Mi");
+    master.refuses(
+        "KEELSON_DATASTORE_THREADS=many keelson up",
+        "keelson: KEELSON_DATASTORE_THREADS=many: give a number",
+    );
     master.sh("keelson up --quota-backend-bytes 33Mi; kubectl create namespace full");
     master.sh_eventually(&format!("kubectl -n full run pod --image {IMAGE}"));
     master.sh_eventually("kubectl -n full wait --for=condition=Ready pod/pod");

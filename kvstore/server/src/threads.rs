@@ -4,7 +4,7 @@
 //! library does it, to [`Threads::bulk`].
 
 use crate::overflow::Overflow;
-use crate::{Error, status};
+use crate::{Error, Tuning, status};
 use futures::future::BoxFuture;
 use keelson_net::ThreadPool;
 use keelson_raft::runtime::{Bulky, block_on_with_standby, spawn_blocking};
@@ -114,15 +114,22 @@ fn serving(asked: usize, variable: Option<String>, cores: usize) -> Result<Servi
     }
 }
 
+impl Tuning {
+    /// Fails if a start would refuse these settings, or the environment variable that takes the place of one.
+    pub fn check(&self) -> Result<(), Error> {
+        serving(self.serving_threads, std::env::var(VARIABLE).ok(), cores()).map(drop)
+    }
+}
+
 impl Threads {
     /// See [`crate::Server::start_with_threads`]. The threads also end with the current runtime, as its tasks would.
     pub fn new(asked: usize) -> Result<Threads, Error> {
         let serving = serving(asked, std::env::var(VARIABLE).ok(), cores())?;
-        tracing::info!(threads = ?serving, "chose the number of serving threads");
-        let count = match serving {
-            ServingThreads::Fixed(count) => count,
-            ServingThreads::ByLoad => 1,
+        let (count, description) = match serving {
+            ServingThreads::Fixed(count) => (count, count.to_string()),
+            ServingThreads::ByLoad => (1, "1, and 2 under load".to_owned()),
         };
+        tracing::info!(threads = description, "chose the number of serving threads");
         // A runtime with several threads spreads the connections itself.
         let has_overflow =
             serving == ServingThreads::ByLoad && Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;

@@ -55,7 +55,7 @@ pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Resu
     let tuning = crate::operations::options::datastore::tuning(&ctx.state)?;
     let server = match Server::start_with_tuning(options, tuning).await {
         Err(Error::Removed(_)) => return Err(removed(ctx)),
-        started => supervisor.local_step(NAME, started.map_err(|error| cannot_start(ctx, &error)))?,
+        started => supervisor.local_step(NAME, started.map_err(|error| cannot_start(&ctx.layout, &error)))?,
     };
     master.members.send_replace(Some(server.membership()));
     if server.membership().view().is_ok_and(|view| view.members.len() > 1) {
@@ -84,13 +84,23 @@ pub async fn attend(ctx: &Context, master: &Master, server: &Server, stop: &Canc
     }
 }
 
-fn cannot_start(ctx: &Context, error: &Error) -> Failure {
-    match error.to_string() {
-        text if text.contains("No space left") => Failure::new(format!("{text}: free some space on that disk")),
-        text if text.contains("Address already in use") => {
-            Failure::new(format!("{text}: end the program that has the port"))
-        }
-        text => store::damaged(&ctx.layout, text),
+/// The failures of a start that lie in the machine and not in the data, each with its remedy. A restore would not help.
+const MACHINE_FAILURES: [(&str, &str); 5] = [
+    ("No space left", "free some space on that disk"),
+    ("Address already in use", "end the program that has the port"),
+    (
+        "listen on ",
+        "check that this machine has the address, and may use the port",
+    ),
+    ("Too many open files", "raise the limit of open files"),
+    ("Cannot allocate memory", "free some memory"),
+];
+
+fn cannot_start(layout: &crate::state::layout::Layout, error: &Error) -> Failure {
+    let text = error.to_string();
+    match MACHINE_FAILURES.iter().find(|(sign, _)| text.contains(sign)) {
+        Some((_, remedy)) => Failure::new(format!("{text}: {remedy}")),
+        None => store::damaged(layout, text),
     }
 }
 
@@ -189,4 +199,29 @@ async fn recover(options: &Options, cluster_id: u64) -> Result<()> {
         None => return Err(Failure::new(format!("{} holds no data to recover", store.display()))),
     };
     store::replace(store, &new, &before_recovery(store, old))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io;
+
+    #[test]
+    fn only_a_failure_of_the_data_suggests_a_restore() {
+        use rustix::io::Errno;
+        let directory = tempfile::tempdir().unwrap();
+        let layout = crate::state::layout::Layout::at(directory.path());
+        for (step, errno, is_damage) in [
+            ("open the store", Errno::IO, true),
+            ("open the store", Errno::NOSPC, false),
+            ("open the store", Errno::MFILE, false),
+            ("start the log", Errno::NOMEM, false),
+            ("listen on 192.0.2.1:2380", Errno::ADDRINUSE, false),
+            ("listen on 192.0.2.1:2380", Errno::ADDRNOTAVAIL, false),
+        ] {
+            let error = Error::Start(format!("{step}: {}", io::Error::from(errno)));
+            let message = cannot_start(&layout, &error).to_string();
+            assert_eq!(message.contains("--restore"), is_damage, "{message}");
+        }
+    }
 }

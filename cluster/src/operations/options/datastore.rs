@@ -69,5 +69,6 @@ pub fn tuning(state: &State) -> Result<Tuning> {
     let mut tuning = Tuning::default();
     tuning.value_cache_bytes = Some(cache_bytes.unwrap_or(VALUE_CACHE_BYTES));
     tuning.serving_threads = flags.serving_threads.map_or(0, usize::from);
+    tuning.check().map_err(|error| Failure::new(error.to_string()))?;
     Ok(tuning)
 }

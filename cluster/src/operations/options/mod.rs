@@ -37,6 +37,7 @@ impl ComponentOptions {
         let (mut kubelet, of_kubelet) = kubelet::options(layout, state)?;
         notes.extend(of_api.into_iter().chain(of_kubelet));
         datastore::options(layout, state)?;
+        datastore::tuning(state)?;
         notes.extend(EtcdArgs::new(state)?.notes());
         let containerd = Setup::load(layout, state)?;
         for name in Setup::without_effect(state) {

@@ -132,4 +132,9 @@ fn an_etcd_arg_sets_the_serving_threads() {
     assert_eq!(super::datastore::tuning(&state).unwrap().serving_threads, 0);
     state.master.etcd_arg = vec!["serving-threads=3".into()];
     assert_eq!(super::datastore::tuning(&state).unwrap().serving_threads, 3);
+    for wrong in ["auto", "257"] {
+        state.master.etcd_arg = vec![format!("serving-threads={wrong}")];
+        let error = super::datastore::tuning(&state).map(drop).unwrap_err().to_string();
+        assert!(error.contains("give a number up to 256"), "{error}");
+    }
 }

@@ -19,7 +19,7 @@ pub struct EtcdArgs {
     pub max_txn_ops: Option<u16>,
     #[arg(long, value_parser = parse_value_cache_bytes)]
     pub value_cache_bytes: Option<i64>,
-    #[arg(long, value_parser = clap::value_parser!(u16).range(0..=256))]
+    #[arg(long, value_parser = parse_serving_threads)]
     pub serving_threads: Option<u16>,
     #[arg(long, hide = true)]
     listen_metrics_urls: Option<String>,
@@ -36,6 +36,11 @@ pub struct EtcdArgs {
 fn parse_value_cache_bytes(text: &str) -> std::result::Result<i64, String> {
     let bytes = text.parse().ok().filter(|bytes| *bytes >= -1);
     bytes.ok_or_else(|| format!("give {}", keelson_kvstore_cli::VALUE_CACHE_SIZES))
+}
+
+fn parse_serving_threads(text: &str) -> std::result::Result<u16, String> {
+    let threads = text.parse().ok().filter(|threads| *threads <= 256);
+    threads.ok_or_else(|| "give a number up to 256, or 0 for one thread per core".to_owned())
 }
 
 impl EtcdArgs {
