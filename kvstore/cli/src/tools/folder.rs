@@ -111,7 +111,7 @@ pub fn verify(args: &[String]) -> Outcome {
             ""
         },
         if log.installing {
-            ", a state is being put in"
+            ", and the next start completes a restore or a received snapshot"
         } else {
             ""
         },
