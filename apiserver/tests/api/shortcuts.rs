@@ -267,12 +267,12 @@ async fn a_renewal_passes_admission() {
 
 #[tokio::test]
 async fn admission_reads_the_cache_but_never_misses_a_write_of_its_own_server() {
-    const ACCOUNTS: &str = "/api/v1/namespaces/n-unseen/serviceaccounts";
+    const ACCOUNTS: &str = "/api/v1/namespaces/n-late/serviceaccounts";
     let cluster = Cluster::start().await;
-    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
+    let store = Lagging::delayed(cluster.storage(), Duration::from_millis(50));
     let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
     let user = User(server.transport("admin", &["system:masters"]));
-    user.create("/api/v1/namespaces", json!({"metadata": {"name": "n-unseen"}}))
+    user.create("/api/v1/namespaces", json!({"metadata": {"name": "n-late"}}))
         .await;
     user.create(ACCOUNTS, json!({"metadata": {"name": "a-unseen"}})).await;
     for collection in ["/api/v1/namespaces", ACCOUNTS] {
@@ -281,14 +281,15 @@ async fn admission_reads_the_cache_but_never_misses_a_write_of_its_own_server() 
     let create = async |name| {
         let mut pod = pod(name, json!({}));
         pod["spec"]["serviceAccountName"] = "a-unseen".into();
-        user.post("/api/v1/namespaces/n-unseen/pods", pod).await.code
+        user.post("/api/v1/namespaces/n-late/pods", pod).await.code
     };
     store.1.lock().clear();
     assert_eq!(create("first").await, 201);
-    assert!(!store.1.lock().iter().any(|key| key.ends_with(b"-unseen")));
+    let is_of_admission = |key: &Vec<u8>| key.ends_with(b"/a-unseen") || key.ends_with(b"/n-late");
+    assert!(!store.1.lock().iter().any(is_of_admission));
     user.delete(&format!("{ACCOUNTS}/a-unseen")).await.ok();
     assert_eq!(create("second").await, 403);
-    user.delete("/api/v1/namespaces/n-unseen").await.ok();
+    user.delete("/api/v1/namespaces/n-late").await.ok();
     assert_eq!(user.post(ACCOUNTS, json!({"metadata": {"name": "b"}})).await.code, 403);
 }
 
