@@ -18,7 +18,7 @@ impl Cacher {
     }
 
     /// Returns when admission knows the writes of this kind so far. A write calls it before it responds.
-    pub(crate) async fn wait_until_in_force(self: &Arc<Self>) -> Result<(), ApiError> {
+    pub(crate) async fn wait_until_write_takes_effect(self: &Arc<Self>) -> Result<(), ApiError> {
         // Webhooks and policies reach admission through their cache's follower, and so without the mark.
         if self.is_used_for_admission.load(SeqCst) || self.kind.group == keelson_admission::GROUP {
             self.caught_up().await?;

@@ -101,7 +101,7 @@ impl Call<'_> {
             .add(self.resource.deprecation.as_ref().map(ToString::to_string));
         let answer = self.answer(body).await;
         if answer.is_ok() {
-            self.wait_until_in_force().await;
+            self.wait_until_write_takes_effect().await;
         }
         let mut response = answer.unwrap_or_else(|e| respond::error(&e, self.wanted.encoding));
         respond::warn(&mut response, &self.warnings.take());
@@ -109,16 +109,17 @@ impl Call<'_> {
     }
 
     /// Lets a write of something from which admission decides apply to the client's next request.
-    async fn wait_until_in_force(&self) {
+    async fn wait_until_write_takes_effect(&self) {
         let is_write = !matches!(&*self.info.verb, "get" | "list" | "watch");
-        // Subresources are left out, because nodes write their status all the time.
+        // Nodes write their status all the time, and each wait would cost a read of the datastore.
+        let is_node_status = self.resource.is("", "nodes") && self.info.subresource == "status";
         if is_write
-            && self.info.subresource.is_empty()
+            && !is_node_status
             && let Ok(cache) = self.api.registry.cacher(&self.resource)
-            && let Err(error) = cache.wait_until_in_force().await
+            && let Err(error) = cache.wait_until_write_takes_effect().await
         {
             // The write itself has succeeded.
-            tracing::warn!(kind = ?self.resource, %error, "a change of admission is not in force yet");
+            tracing::warn!(kind = ?self.resource, %error, "a change of admission has not taken effect yet");
         }
     }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
 mod admission;
+mod admission_freshness;
 mod admission_manifests;
 mod aggregated;
 mod alike;
@@ -39,7 +40,6 @@ mod generated;
 mod harness;
 mod https;
 mod identity_mocks;
-mod in_force;
 mod insight;
 mod kms_plugin;
 mod kubectl;

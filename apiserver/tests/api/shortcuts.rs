@@ -39,6 +39,7 @@ impl Storage for Lagging {
         let delay = self.2;
         tokio::spawn(async move {
             while let Some(Ok(mut items)) = all.recv().await {
+                // The delay is the fault that is injected. No test waits by it.
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
                 }

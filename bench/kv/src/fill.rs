@@ -64,7 +64,7 @@ pub fn puts(cluster: &Cluster, puts: u64, next: impl FnMut(u64, &mut Vec<u8>)) -
     put_all(cluster, puts, &mut Simple(next))
 }
 
-/// Returns the numbers of so many keys in a random order, which is the same for both sides.
+/// Returns the key numbers `0..keys` in a random order, which is the same for Keelson and etcd.
 pub fn shuffled_keys(keys: u64) -> Vec<u64> {
     let mut order: Vec<u64> = (0..keys).collect();
     let mut random = Random::new(5);

@@ -2,7 +2,7 @@
 //! the member holds, how long it takes to start.
 //!
 //! Both are aged. It needs twice as much space as it fills, and refuses to begin without. Filling takes from a quarter
-//! of an hour (ours) to hours; with `--keep` the filled folder stays, and the next run takes it up where it is.
+//! of an hour (ours) to hours; with `--keep` the filled directory stays, and the next run resumes from it.
 
 use crate::fill;
 use crate::load::{Plan, Until, run};

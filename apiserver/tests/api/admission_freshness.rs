@@ -27,9 +27,14 @@ async fn a_pod_security_label_applies_to_the_next_pod() {
     let (_cluster, _server, admin) = start_with_delayed_watches().await;
     // The cache is loaded before admission first reads it.
     admin.get(NAMESPACES).await.ok();
-    for (level, code) in [("baseline", 403), ("privileged", 201), ("restricted", 403)] {
+    for (subresource, level, code) in [
+        ("", "baseline", 403),
+        ("", "privileged", 201),
+        ("/status", "restricted", 403),
+        ("/status", "privileged", 201),
+    ] {
         let labels = json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}});
-        admin.merge(&format!("{NAMESPACES}/default"), labels).await;
+        admin.merge(&format!("{NAMESPACES}/default{subresource}"), labels).await;
         assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, code, "{level}");
     }
 }
