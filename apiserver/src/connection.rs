@@ -9,13 +9,12 @@ use crate::write_spreading::WritesInFlight;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
-use keelson_net::http::{Metered, PING_INTERVAL};
+use keelson_net::http::{Metered, PING_INTERVAL, RequestBody};
 use keelson_net::http2::ServerLimits;
 use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
 use keelson_net::{Connection, EverySecond, Gather, Gathered, gather};
@@ -152,7 +151,7 @@ fn serve_requests(
     });
     let shared = drain.clone();
     let writes = WritesInFlight::new(tokio::runtime::Handle::current().metrics().num_workers());
-    let handle = move |mut request: Request<Incoming>| {
+    let handle = move |mut request: Request<RequestBody>| {
         shared.used.notify_one();
         let http1 = (request.version() < Version::HTTP_2).then(|| shared.clone());
         let peer = certificates.peer(request.headers_mut());
@@ -233,7 +232,7 @@ where
 async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
     (io, gathered): (Gather<Io>, Gathered<Io>),
     connection: Arc<Connection>,
-    handle: impl Fn(Request<Incoming>) -> F + 'static,
+    handle: impl Fn(Request<RequestBody>) -> F + 'static,
     drain: Arc<Drain>,
     is_node: bool,
 ) -> Result<(), BoxError> {
@@ -262,7 +261,7 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
 async fn serve_any<F: Future<Output = Response<Body>> + Send + 'static>(
     stream: TlsStream<TcpStream>,
     connection: Arc<Connection>,
-    handle: impl Fn(Request<Incoming>) -> F + 'static,
+    handle: impl Fn(Request<RequestBody>) -> F + 'static,
     drain: Arc<Drain>,
 ) -> Result<(), BoxError> {
     let builder = keelson_net::http::builder(STREAMS_MAX);

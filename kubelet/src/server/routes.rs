@@ -7,11 +7,11 @@ use super::{State, configz, container_logs, metrics, summary, target};
 use crate::pod::PodExt;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_client::Body;
 use keelson_net::Connection;
+use keelson_net::http::RequestBody;
 use keelson_status_pages::accept_header;
 use keelson_stdx::log_level;
 use keelson_upstream::Gate;
@@ -38,7 +38,7 @@ pub async fn handle(
     state: &Arc<State>,
     connection: &Connection,
     certificate: &Certificate,
-    request: Request<Incoming>,
+    request: Request<RequestBody>,
 ) -> Response<Body> {
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
     let answer = authorized(state, connection, certificate, request)
@@ -52,7 +52,7 @@ async fn authorized(
     state: &Arc<State>,
     connection: &Connection,
     certificate: &Certificate,
-    request: Request<Incoming>,
+    request: Request<RequestBody>,
 ) -> Result<Response<Body>, Refusal> {
     let asked = auth::attributes(request.method(), request.uri().path());
     let user = state.auth.check(certificate, request.headers(), &asked).await?;
@@ -71,7 +71,7 @@ async fn authorized(
         .await
 }
 
-async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+async fn dispatch(state: &Arc<State>, request: Request<RequestBody>) -> Result<Response<Body>, Refusal> {
     let query = Query::parse(request.uri().query().unwrap_or_default());
     let parts = segments(request.uri().path());
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
@@ -171,7 +171,7 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
     }
 }
 
-async fn set_verbosity(request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+async fn set_verbosity(request: Request<RequestBody>) -> Result<Response<Body>, Refusal> {
     let body: Body = Limited::new(request.into_body(), log_level::BODY_BYTES_MAX).boxed();
     match log_level::put(&body.collect().await.unwrap_or_default().to_bytes()) {
         (200, text) => Ok(answer::text(text)),

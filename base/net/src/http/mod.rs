@@ -2,11 +2,13 @@
 
 mod activity;
 mod metered;
+mod request_body;
 mod request_line;
 
 pub(crate) use activity::Activity;
 pub use activity::{HEAD_TIMEOUT, IDLE_TIMEOUT};
 pub use metered::{Metered, TrackedBody};
+pub use request_body::{RequestBody, UnreadBody};
 pub use request_line::{BodyLength, Escaping};
 
 use crate::Connection;
@@ -64,13 +66,14 @@ impl Connection {
         handle: &H,
     ) -> impl Future<Output = Result<Response<TrackedBody<B>>, Infallible>> + use<H, F, B>
     where
-        H: Fn(Request<Incoming>) -> F,
+        H: Fn(Request<RequestBody>) -> F,
         F: Future<Output = Response<B>>,
         B: Body,
     {
         // hyper leaves the body out by itself only in HTTP/1. In HTTP/2 a client resets the stream when it gets one.
         let omits_body = request.method() == Method::HEAD && request.version() == Version::HTTP_2;
         let _request = self.activity.begin(request.version() < Version::HTTP_2);
+        let (request, unread_body) = UnreadBody::track(request);
         let handled = (request.headers().keys_len() <= HEADERS_MAX).then(|| handle(request));
         async move {
             let response = match handled {
@@ -88,6 +91,7 @@ impl Connection {
                     refusal
                 }
             };
+            let response = unread_body.discard_before(response).await;
             Ok(response.map(|body| TrackedBody { body, _request }))
         }
     }
@@ -111,7 +115,7 @@ pub async fn serve<S, H, F, B>(
 ) -> Result<(), BoxError>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    H: Fn(Request<Incoming>) -> F + 'static,
+    H: Fn(Request<RequestBody>) -> F + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data: Send, Error: Into<BoxError>> + Send + Unpin + 'static,
 {

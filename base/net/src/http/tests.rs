@@ -13,7 +13,7 @@ const SLOW: Duration = Duration::from_secs(1000);
 fn connect() -> DuplexStream {
     let (client, server) = tokio::io::duplex(4 << 20);
     let connection = Connections::new(1).admit(([127, 0, 0, 1], 1).into());
-    let handle = |request: Request<Incoming>| async move {
+    let handle = |request: Request<RequestBody>| async move {
         if request.uri() == "/slow" {
             sleep(SLOW).await;
         }
@@ -95,7 +95,7 @@ async fn a_large_body_arrives_in_small_pieces() {
     const BYTES: usize = 3 << 20;
     let (mut client, server) = tokio::io::duplex(4 << 20);
     let connection = Connections::new(1).admit(([127, 0, 0, 1], 1).into());
-    let handle = |request: Request<Incoming>| async move {
+    let handle = |request: Request<RequestBody>| async move {
         let (mut body, mut lengths) = (pin!(request.into_body()), Vec::new());
         while let Some(frame) = std::future::poll_fn(|cx| body.as_mut().poll_frame(cx)).await {
             lengths.push(frame.unwrap().into_data().unwrap().len());
@@ -137,5 +137,48 @@ async fn a_response_to_head_has_no_body_in_either_version() {
         client.write_all(&request).await.unwrap();
         let (response, _) = rest(client).await;
         assert_eq!(response.contains("<0>"), has_body, "{response:?}");
+    }
+}
+
+/// Sends a POST in parts, a moment apart, and then a GET. The server reads no body. Returns all that it sends.
+async fn post_and_get(header: &str, body_parts: &[&str]) -> String {
+    let mut client = connect();
+    let head = format!("POST / HTTP/1.1\r\n{header}\r\n\r\n");
+    for part in [head.as_str()].iter().chain(body_parts) {
+        // It fails once the server has closed.
+        let _ = client.write_all(part.as_bytes()).await;
+        sleep(Duration::from_millis(10)).await;
+    }
+    sleep(Duration::from_secs(2)).await;
+    let _ = client.write_all(b"GET / HTTP/1.1\r\n\r\n").await;
+    rest(client).await.0
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_outlives_a_small_unread_body() {
+    for (header, body_parts) in [
+        ("content-length: 4", &["abcd"][..]),
+        ("content-length: 4", &["ab", "cd"]),
+        ("transfer-encoding: chunked", &["2\r\nab\r\n", "0\r\n\r\n"]),
+    ] {
+        let responses = post_and_get(header, body_parts).await;
+        assert_eq!(responses.matches("200 OK").count(), 2, "{responses}");
+        assert!(!responses.contains("connection: close"), "{responses}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_other_unread_body_makes_the_response_announce_the_close() {
+    let large_chunk = format!("50000\r\n{}\r\n", "a".repeat(0x50000));
+    for (header, body_parts) in [
+        ("content-length: 1000000", &["ab"][..]),
+        ("transfer-encoding: chunked", &[&large_chunk, "0\r\n\r\n"]),
+        // The rest never comes.
+        ("content-length: 100", &["ab"]),
+        ("content-length: 4\r\nexpect: 100-continue", &[]),
+    ] {
+        let responses = post_and_get(header, body_parts).await;
+        assert_eq!(responses.matches("HTTP/1.1").count(), 1, "{header}: {responses}");
+        assert!(responses.contains("connection: close"), "{header}: {responses}");
     }
 }

@@ -5,9 +5,9 @@
 
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use keelson_client::transport::{self, BoxError};
 use keelson_client::{Body, Transport};
+use keelson_net::http::RequestBody;
 use keelson_stdx::failure::{Context, Result};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl Relay {
     }
 }
 
-async fn pass_on(user: Arc<dyn Transport>, prefix: Arc<str>, request: Request<Incoming>) -> Response<Body> {
+async fn pass_on(user: Arc<dyn Transport>, prefix: Arc<str>, request: Request<RequestBody>) -> Response<Body> {
     let refusal = |status| {
         let mut response = Response::new(transport::empty());
         *response.status_mut() = status;

@@ -7,10 +7,10 @@ mod proxy;
 use crate::{PATH, files, json};
 use gate::Gate;
 use http::{Method, Request, Response};
-use hyper::body::Incoming;
 use keelson_client::Body;
 use keelson_client::transport::Transport;
 use keelson_machinery::status::ApiError;
+use keelson_net::http::RequestBody;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ impl Server {
 
     async fn route(
         &self,
-        mut request: Request<Incoming>,
+        mut request: Request<RequestBody>,
         peer: &keelson_net::Connection,
     ) -> Result<Response<Body>, ApiError> {
         gate::check_site(request.headers())?;

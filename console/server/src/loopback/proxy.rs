@@ -3,11 +3,11 @@
 use futures::{StreamExt, stream};
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use keelson_client::Body;
 use keelson_client::transport::{BoxError, Transport, empty};
 use keelson_machinery::status::ApiError;
+use keelson_net::http::RequestBody;
 use std::sync::Arc;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
@@ -50,7 +50,7 @@ async fn send(transport: &dyn Transport, mut request: Request<Body>) -> Response
     crate::json(Err(ApiError::new(502, "BadGateway", why)))
 }
 
-pub async fn forward(transport: &dyn Transport, mut request: Request<Incoming>) -> Result<Response<Body>, ApiError> {
+pub async fn forward(transport: &dyn Transport, mut request: Request<RequestBody>) -> Result<Response<Body>, ApiError> {
     let browser = hyper::upgrade::on(&mut request);
     *request.headers_mut() = passed(request.headers());
     let mut response = send(transport, request.map(|body| body.map_err(BoxError::from).boxed())).await;
@@ -77,7 +77,7 @@ struct StreamQuery {
 
 /// Carries a GET over a WebSocket: its status code as text, then its body. A browser has only six HTTP/1 connections to a
 /// host, and cannot ask the API server's own WebSockets for Tables.
-pub fn stream(transport: Arc<dyn Transport>, request: Request<Incoming>) -> Result<Response<Body>, ApiError> {
+pub fn stream(transport: Arc<dyn Transport>, request: Request<RequestBody>) -> Result<Response<Body>, ApiError> {
     let parse = || {
         let query: StreamQuery = serde_urlencoded::from_str(request.uri().query().unwrap_or_default())?;
         Ok::<_, BoxError>((

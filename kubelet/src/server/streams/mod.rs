@@ -16,12 +16,12 @@ use super::query::Query;
 use super::{State, target};
 use crate::pod::PodExt;
 use http::{Method, Request, Response, StatusCode};
-use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use idle::Idle;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::Body;
+use keelson_net::http::RequestBody;
 use keelson_proto::cri as pb;
 use keelson_stdx::fair::{Permit, Tenant};
 use std::sync::Arc;
@@ -84,7 +84,7 @@ struct Session {
 }
 
 impl Session {
-    fn new(state: &Arc<State>, pod: &Pod, request: &mut Request<Incoming>) -> Result<Self, Refusal> {
+    fn new(state: &Arc<State>, pod: &Pod, request: &mut Request<RequestBody>) -> Result<Self, Refusal> {
         let tenant = Tenant::named(pod.metadata.namespace.as_deref().unwrap_or_default());
         let permit = state.sessions.try_take(tenant, 1);
         let full = || Refusal::new(StatusCode::TOO_MANY_REQUESTS, "too many streams are open on this node");
@@ -131,7 +131,7 @@ pub async fn remote_command(
     pod: &Pod,
     container: &str,
     query: &Query,
-    mut request: Request<Incoming>,
+    mut request: Request<RequestBody>,
 ) -> Result<Response<Body>, Refusal> {
     let mut streams = Streams::parse(query)?;
     let asked = upgrade::asked(request.headers(), &REMOTE_COMMAND_PROTOCOLS)?;
@@ -219,7 +219,7 @@ pub async fn port_forward(
     state: &Arc<State>,
     pod: &Pod,
     query: &Query,
-    mut request: Request<Incoming>,
+    mut request: Request<RequestBody>,
 ) -> Result<Response<Body>, Refusal> {
     let asked = upgrade::asked(request.headers(), &TUNNEL_PROTOCOLS)?;
     let mut ports = Vec::new();

@@ -9,9 +9,9 @@ use crate::{Limits, Serves};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use keelson_net::http2::ServerLimits;
 use keelson_net::tls::{self, ServerConfig};
+use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -224,7 +224,9 @@ impl Connection {
         let drain = self.drain();
         let remote = self.remote.clone();
         let secure = self.tls.is_some();
-        let told = move |mut request: http::Request<Incoming>| {
+        let routes = self.service;
+        let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
+            let (mut request, unread_body) = keelson_net::http::UnreadBody::track(request);
             let extensions = request.extensions_mut();
             extensions.insert(remote.clone());
             if secure {
@@ -233,9 +235,9 @@ impl Connection {
             if let Some(certificate) = &certificate {
                 extensions.insert(certificate.clone());
             }
-            request
-        };
-        let service = TowerToHyperService::new(ServiceExt::<http::Request<Incoming>>::map_request(self.service, told));
+            let response = routes.clone().oneshot(request);
+            async move { Ok::<_, Infallible>(unread_body.discard_before(response.await?).await) }
+        });
         let connection = builder.serve_connection(TokioIo::new(stream), service).with_upgrades();
         tokio::pin!(connection);
         let outcome = tokio::select! {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::{Response, StatusCode, Version};
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
+use keelson_net::http::RequestBody;
 use keelson_stdx::fair::{Permit, Tenant};
 use parking_lot::Mutex;
 use std::pin::Pin;
@@ -59,7 +60,7 @@ impl Exchange {
     }
 
     /// The body of its request, without a limit.
-    pub fn upload(self: &Arc<Self>, body: Option<Incoming>) -> Upload {
+    pub fn upload(self: &Arc<Self>, body: Option<RequestBody>) -> Upload {
         Upload {
             source: body.map_or(Source::Empty, Source::Client),
             taps: Vec::new(),
@@ -105,7 +106,7 @@ pub(super) struct Upload {
 
 pub(super) enum Source {
     Empty,
-    Client(Incoming),
+    Client(RequestBody),
     Copy(Copied),
 }
 

@@ -11,16 +11,16 @@ use crate::routing::rule::{Backend, Canary, Protocol, Rule};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use http_body::Body;
-use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use keelson_net::http::RequestBody;
 use std::sync::Arc;
 
 /// Relays a request and returns the backend's response.
 pub(super) async fn forward(
     request: &Routed<'_>,
     mut head: Parts,
-    body: Incoming,
+    body: RequestBody,
     admission: &mut Admission,
 ) -> Outcome {
     let filters = &*request.route.rule.filters;

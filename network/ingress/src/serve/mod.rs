@@ -251,7 +251,9 @@ async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> 
     let service = hyper::service::service_fn(|request| {
         body_length.note(&request);
         peer.used.store(true, Ordering::Relaxed);
-        request::answer(peer.clone(), request)
+        let (request, unread_body) = keelson_net::http::UnreadBody::track(request);
+        let response = request::answer(peer.clone(), request);
+        async move { Ok::<_, std::convert::Infallible>(unread_body.discard_before(response.await?).await) }
     });
     let mut builder = ServerLimits::INGRESS.auto_builder();
     builder.http1().max_buf_size(HEAD_BYTES_MAX as usize);

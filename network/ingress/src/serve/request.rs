@@ -9,7 +9,7 @@ use crate::routing::{Destination, PathMatch, Route, Site, Table, path};
 use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
-use hyper::body::Incoming;
+use keelson_net::http::RequestBody;
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ impl Routed<'_> {
 }
 
 /// Answers a request.
-pub(super) async fn answer(peer: Arc<Peer>, request: Request<Incoming>) -> Result<Response<Download>, Infallible> {
+pub(super) async fn answer(peer: Arc<Peer>, request: Request<RequestBody>) -> Result<Response<Download>, Infallible> {
     let peer = &peer;
     let (mut head, body) = request.into_parts();
     let (table, uri, is_head) = (
@@ -137,7 +137,7 @@ fn host_name(authority: &Authority) -> Cow<'_, str> {
     }
 }
 
-async fn follow_route(request: &Routed<'_>, table: &Table, head: Parts, body: Incoming) -> Response<Reply> {
+async fn follow_route(request: &Routed<'_>, table: &Table, head: Parts, body: RequestBody) -> Response<Reply> {
     let filters = &*request.route.rule.filters;
     let cors = filters
         .cors
