@@ -131,12 +131,14 @@ impl Objects for Internal {
     }
 
     async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
-        let o = ListOptions {
+        let registry = self.registry()?;
+        registry.cache_for_admission(resource).await?;
+        let options = ListOptions {
             namespace: namespace.to_owned(),
             resource_version: "0".to_owned(),
             ..ListOptions::default()
         };
-        self.registry()?.list_trees(resource, o).await
+        registry.list_trees(resource, options).await
     }
 
     async fn create(&self, resource: &Arc<Kind>, namespace: &str, object: Value) -> Result<Value, ApiError> {

@@ -95,3 +95,15 @@ async fn a_limit_range_applies_to_the_next_pod() {
     let created = admin.create(PODS, pod_on_the_host_network()).await;
     assert_eq!(created["spec"]["containers"][0]["resources"]["limits"]["cpu"], "2");
 }
+
+#[tokio::test]
+async fn a_quota_applies_to_the_next_pod_once_it_has_a_status() {
+    const QUOTAS: &str = "/api/v1/namespaces/default/resourcequotas";
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    admin.create(PODS, pod_on_the_host_network()).await;
+    let quota = json!({"metadata": {"name": "small"}, "spec": {"hard": {"pods": "1"}}});
+    let mut quota = admin.create(QUOTAS, quota).await;
+    quota["status"] = json!({"hard": {"pods": "1"}, "used": {"pods": "1"}});
+    assert_eq!(admin.put(&format!("{QUOTAS}/small/status"), quota).await.code, 200);
+    assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, 403);
+}

@@ -108,7 +108,6 @@ impl Plugin for LimitRanger {
     }
 
     async fn validate(&self, r: &Request<'_>, object: &Value) -> Result<(), ApiError> {
-        self.ranges.observe(r);
         let violations = if sets_pod_resources(r) {
             bounds::pod_violations
         } else if r.operation != Operation::Delete && r.is("", "persistentvolumeclaims", "") {

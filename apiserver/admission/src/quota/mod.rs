@@ -73,7 +73,6 @@ impl Plugin for ResourceQuota {
     }
 
     async fn validate(&self, r: &Request<'_>, object: &Value) -> Result<(), ApiError> {
-        self.quotas.observe(r);
         let Some(resource) = consumer(r) else { return Ok(()) };
         let namespace = meta::namespace(object);
         let quotas = self.quotas.of(namespace).await?;

@@ -46,7 +46,8 @@ pub trait Objects: Send + Sync + 'static {
     }
     /// All objects of a namespace; of all namespaces when it is empty.
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError>;
-    /// All objects as they were a moment ago: nobody is asked for anything newer.
+    /// Returns all objects without asking the datastore. They include every write that this server has acknowledged, and
+    /// those of other servers a moment later.
     async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Arc<Value>>, ApiError> {
         Ok(self.list(resource, "").await?.into_iter().map(Arc::new).collect())
     }
