@@ -15,7 +15,7 @@ use crate::revision::Version;
 use crate::state_machine::StorageError;
 use crate::store::Store;
 use bytes::Bytes;
-use crc::{CRC_32_ISCSI, Crc, Digest, Table};
+use crc_fast::{CrcAlgorithm, Digest};
 use std::ops::ControlFlow;
 
 /// Hashes of past compactions that are kept, the newest: etcd's `hashStorageMaxSize`.
@@ -24,8 +24,6 @@ pub const COMPACTION_HASHES_MAX: usize = 10;
 const SLICE_KEYS_MAX: usize = 512;
 /// What etcd's bucket of versions is called: it is hashed too.
 const BUCKET: &[u8] = b"key";
-
-static CASTAGNOLI: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
 
 /// A hash, and what it is of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,11 +35,11 @@ pub struct Hashed {
 }
 
 /// A hash under way.
-pub(crate) struct Hasher(Digest<'static, u32, Table<16>>);
+pub(crate) struct Hasher(Digest);
 
 impl Hasher {
     fn new() -> Hasher {
-        let mut digest = CASTAGNOLI.digest();
+        let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
         digest.update(BUCKET);
         Hasher(digest)
     }
@@ -52,6 +50,11 @@ impl Hasher {
             self.0.update(key.get(..len).unwrap_or_default());
             self.0.update(record);
         }
+    }
+
+    fn hash(&self) -> u32 {
+        // The library has one type for checksums of all widths.
+        self.0.finalize() as u32
     }
 }
 
@@ -71,7 +74,7 @@ impl CompactionHash {
                 Ok(None)
             }
             Step::Done => Ok(Some(Some(Hashed {
-                hash: self.hasher.0.clone().finalize(),
+                hash: self.hasher.hash(),
                 ..self.of
             }))),
             Step::Replaced => Ok(Some(None)),
@@ -137,7 +140,7 @@ impl Store {
         loop {
             match history.step(self)? {
                 Step::Some(versions) => hasher.add(&versions),
-                Step::Done => return Ok(Some(hasher.0.finalize())),
+                Step::Done => return Ok(Some(hasher.hash())),
                 Step::Replaced => return Ok(None),
             }
         }

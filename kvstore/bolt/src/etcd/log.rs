@@ -8,7 +8,7 @@ use super::contents::Member;
 use super::meta::MemberRow;
 use crate::Error;
 use bytes::Bytes;
-use crc::{CRC_32_ISCSI, Crc, Digest, Table};
+use crc_fast::{CrcAlgorithm, Digest};
 use prost::Message;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -21,7 +21,6 @@ const FIRST: &str = "0000000000000000-0000000000000000.wal";
 const RECORD_BYTES_MAX: u64 = 1 << 20;
 /// The length of a record takes the lower 56 bits; above them are the bytes that pad it.
 const LENGTH_BITS: u32 = 56;
-static CRC: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
 
 /// What a log tells.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,7 +132,7 @@ struct Records {
     file: BufReader<File>,
     /// Bytes that are still to come.
     left: u64,
-    sum: Digest<'static, u32, Table<16>>,
+    sum: Digest,
 }
 
 enum Next {
@@ -151,7 +150,7 @@ impl Records {
             path: path.to_owned(),
             file: BufReader::new(file),
             left,
-            sum: CRC.digest(),
+            sum: Digest::new(CrcAlgorithm::Crc32Iscsi),
         })
     }
 
@@ -192,7 +191,7 @@ impl Records {
         let record = Record::decode(Bytes::from(bytes)).map_err(|_| self.damaged("a record cannot be read"))?;
         if record.kind != SUM {
             self.sum.update(&record.data);
-            if self.sum.clone().finalize() != record.crc {
+            if self.sum.finalize() != u64::from(record.crc) {
                 return Err(self.damaged("the checksum of a record is wrong"));
             }
         }
@@ -289,14 +288,14 @@ mod tests {
 
     struct Made {
         bytes: Vec<u8>,
-        sum: Digest<'static, u32, Table<16>>,
+        sum: Digest,
     }
 
     impl Made {
         fn new() -> Made {
             let mut made = Made {
                 bytes: Vec::new(),
-                sum: CRC.digest(),
+                sum: Digest::new(CrcAlgorithm::Crc32Iscsi),
             };
             made.add(SUM, &Snapshot::default());
             made.add(
@@ -313,7 +312,7 @@ mod tests {
         fn add(&mut self, kind: i64, message: &impl Message) {
             let data = Bytes::from(message.encode_to_vec());
             self.sum.update(&data);
-            let crc = if kind == SUM { 0 } else { self.sum.clone().finalize() };
+            let crc = if kind == SUM { 0 } else { self.sum.finalize() as u32 };
             let record = Record { kind, crc, data }.encode_to_vec();
             let padding = (8 - record.len() % 8) % 8;
             let mark = if padding > 0 { 0x80 | padding as u64 } else { 0 };

@@ -6,7 +6,7 @@ use super::keys::{RevKey, Versions};
 use super::meta::MemberRow;
 use crate::tree::{Root, Tree};
 use crate::{Error, Layout, Writer};
-use crc::{CRC_32_ISCSI, Crc, Digest, Table};
+use crc_fast::{CrcAlgorithm, Digest};
 use prost::Message;
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -80,12 +80,10 @@ impl<W: Write + 'static> Sink for FileSink<W> {
     }
 }
 
-static CASTAGNOLI: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
-
 /// The hash of a whole store, as `Maintenance.Hash` and `etcdutl snapshot status` compute it: CRC-32C over the names
 /// of the buckets and their rows.
 pub struct HashSink {
-    digest: Digest<'static, u32, Table<16>>,
+    digest: Digest,
     in_meta: bool,
     skip_log: bool,
 }
@@ -94,7 +92,7 @@ impl HashSink {
     /// Everything, as `snapshot status` hashes a file.
     pub fn of_file() -> HashSink {
         HashSink {
-            digest: CASTAGNOLI.digest(),
+            digest: Digest::new(CrcAlgorithm::Crc32Iscsi),
             in_meta: false,
             skip_log: false,
         }
@@ -115,7 +113,7 @@ impl HashSink {
     }
 
     pub fn hash(self) -> u32 {
-        self.digest.finalize()
+        self.digest.finalize() as u32
     }
 }
 
