@@ -25,6 +25,14 @@ impl Failure {
         }
     }
 
+    /// Adds a remark in parentheses to the text.
+    pub fn with_remark(self, remark: &str) -> Self {
+        Failure {
+            message: format!("{} ({remark})", self.message),
+            ..self
+        }
+    }
+
     /// Whether trying again is pointless.
     pub fn is_permanent(&self) -> bool {
         self.is_permanent

@@ -1,7 +1,8 @@
 //! `keelson --help`, grouped by task.
 
+use crate::state::config::hints;
 use clap::Command;
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::ffi::OsStr;
 
 /// The rules that all settings of `up` and `join` share.
@@ -62,8 +63,52 @@ pub fn with_command_for_k3s(mut error: clap::Error, first_argument: &OsStr) -> c
     error
 }
 
+/// Makes the error about a component's flag name the setting that passes it on, if the command has that setting.
+pub fn with_setting_for_component_flag(
+    mut error: clap::Error,
+    command: &Command,
+    first_argument: &OsStr,
+) -> clap::Error {
+    let flag = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    let flag = flag.filter(|_| error.kind() == ErrorKind::UnknownArgument);
+    let (Some(name), Some(subcommand)) = (
+        flag.as_deref().and_then(|flag| flag.strip_prefix("--")),
+        command.find_subcommand(first_argument),
+    ) else {
+        return error;
+    };
+    let tips: Vec<_> = hints::settings_that_pass_flag(name)
+        .into_iter()
+        .filter(|key| subcommand.get_arguments().any(|flag| flag.get_long() == Some(key)))
+        .map(|key| format!("to pass it to a component, use '--{key} {name}=VALUE'").into())
+        .collect();
+    if !tips.is_empty() {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_flag_of_a_component_leads_to_its_setting() {
+        let command = <crate::commands::Cli as clap::CommandFactory>::command();
+        let message = |subcommand: &str, flag: &str| {
+            let parsed = command.clone().try_get_matches_from(["keelson", subcommand, flag]);
+            super::with_setting_for_component_flag(parsed.unwrap_err(), &command, subcommand.as_ref()).to_string()
+        };
+        for (flag, tip) in [
+            ("--value-cache-bytes=1", "'--etcd-arg value-cache-bytes=VALUE'"),
+            ("--max-pods", "'--kubelet-arg max-pods=VALUE'"),
+            ("--event-ttl=1h", "'--kube-apiserver-arg event-ttl=VALUE'"),
+        ] {
+            assert!(message("up", flag).contains(tip), "{}", message("up", flag));
+            assert!(!message("down", flag).contains(tip));
+        }
+        assert!(!message("up", "--no-such-flag").contains("component"));
+    }
+
     #[test]
     fn a_command_of_k3s_leads_to_ours() {
         let command = <crate::commands::Cli as clap::CommandFactory>::command();

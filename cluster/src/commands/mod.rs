@@ -227,7 +227,10 @@ pub fn run() -> Result<()> {
     if let Ok(matches) = &matches {
         crate::state::config::shown_flags::record_command_line(&command, matches);
     }
-    let matches = matches.unwrap_or_else(|error| help::with_command_for_k3s(error, &first_argument).exit());
+    let matches = matches.unwrap_or_else(|error| {
+        let error = help::with_command_for_k3s(error, &first_argument);
+        help::with_setting_for_component_flag(error, &command, &first_argument).exit()
+    });
     let parsed = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
     let cluster_name = matches
         .subcommand()

@@ -36,7 +36,7 @@ mod value_cache;
 mod version;
 
 pub use help::flags as flag_help;
-pub use value_cache::{VALUE_CACHE_SIZES, value_cache_limit_bytes};
+pub use value_cache::{VALUE_CACHE_SIZES, memory_bytes_below_value_cache, value_cache_limit_bytes};
 
 use args::UsageError;
 use keelson_print::eprintln;

@@ -212,16 +212,13 @@ fn limits(s: &Settings, notices: &mut Vec<Notice>) -> Result<(), String> {
             s.value_cache_bytes
         ));
     }
-    if let Ok(cache_bytes) = u64::try_from(s.value_cache_bytes)
-        && let Some(memory_bytes) = crate::memory_limit::memory_limit_bytes()
-        && cache_bytes > memory_bytes
-    {
+    if let Some(memory_bytes) = crate::memory_bytes_below_value_cache(s.value_cache_bytes) {
         notices.push(
             Notice::new(
                 Level::Warn,
                 "the value cache may outgrow the memory; lower --value-cache-bytes",
             )
-            .with("value-cache-bytes", cache_bytes)
+            .with("value-cache-bytes", s.value_cache_bytes)
             .with("memory-bytes", memory_bytes),
         );
     }

@@ -14,3 +14,9 @@ pub fn value_cache_limit_bytes(flag_value: i64) -> Option<usize> {
     let limit_bytes = u64::try_from(flag_value).ok().or_else(share_of_memory)?;
     Some(usize::try_from(limit_bytes).unwrap_or(usize::MAX))
 }
+
+/// Returns the size of the memory, if a value of the flag lets the cache outgrow it.
+pub fn memory_bytes_below_value_cache(flag_value: i64) -> Option<u64> {
+    let cache_bytes = u64::try_from(flag_value).ok()?;
+    memory_limit_bytes().filter(|memory_bytes| *memory_bytes < cache_bytes)
+}

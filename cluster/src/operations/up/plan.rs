@@ -3,6 +3,7 @@
 use crate::operations::options::{ComponentOptions, kubelet};
 use crate::state::State;
 use crate::state::config::Config;
+use crate::state::config::hints;
 use crate::state::config::setting::Stage;
 use crate::state::layout::Layout;
 use crate::state::token::Token;
@@ -14,9 +15,10 @@ use std::path::{Path, PathBuf};
 pub fn state(known: Option<&State>, config: &Config, is_service: bool) -> Result<State> {
     let settings = &config.settings;
     let state = match known {
-        Some(known) => known.with_settings(settings)?,
-        None => State::choose(settings)?,
+        Some(known) => known.with_settings(settings),
+        None => State::choose(settings),
     };
+    let state = state.map_err(|failure| hints::with_source(failure, &config.origins))?;
     check_kubernetes_version(&state, config, is_service)?;
     complete(state, config, is_service)
 }
@@ -98,7 +100,8 @@ fn wireguard_port_note(state: &State) -> Option<String> {
 
 /// Returns the components' options, and notes for the user on what takes effect and what does not.
 pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec<String>)> {
-    check(layout, state)?;
+    let with_source = |failure| hints::with_source(failure, &state.origins);
+    check(layout, state).map_err(with_source)?;
     let mut lines = Vec::new();
     if !state.apiserver_args.is_empty() {
         lines.push(format!(
@@ -114,7 +117,8 @@ pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec
     }
     lines.extend(wireguard_port_note(state));
     lines.extend(crate::host::k3s_files::notes("/".as_ref(), layout, state));
-    ComponentOptions::new(layout, state, &mut lines).map(|settings| (settings, lines))
+    let options = ComponentOptions::new(layout, state, &mut lines).map_err(with_source)?;
+    Ok((options, lines))
 }
 
 /// Returns a hash of everything that the process reads only at its start: the state, and the files that it names.

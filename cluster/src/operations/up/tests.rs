@@ -504,6 +504,42 @@ fn files_work_as_editors_save_them() {
 }
 
 #[test]
+fn a_wrong_value_names_its_file() {
+    let machine = Machine::new();
+    let layout = Layout::at(machine.dir.path());
+    let failure = |text: &str, flags: &[&str]| {
+        let config = machine.resolve(Some(&machine.state), text, flags).unwrap();
+        let state = plan::state(Some(&machine.state), &config, true);
+        let checked = state.and_then(|state| plan::settings(&layout, &state));
+        checked.map(drop).unwrap_err().to_string()
+    };
+    let file = machine.dir.path().join("config.yaml");
+    let mut unchecked_keys: Vec<_> = setting::all()
+        .filter(|setting| setting.key.ends_with("-arg"))
+        .map(|setting| setting.key)
+        .collect();
+    for (key, value) in [
+        ("etcd-arg", "value-cache-bytes=64Mi"),
+        ("kube-apiserver-arg", "max-requests-inflight=many"),
+        ("kube-controller-manager-arg", "terminated-pod-gc-threshold=many"),
+        ("kube-proxy-arg", "masquerade-all=perhaps"),
+        ("kube-scheduler-arg", "config=/no/such/file"),
+        ("kubelet-arg", "max-pods=many"),
+        ("node-interface", "no-such-link"),
+    ] {
+        unchecked_keys.retain(|unchecked| *unchecked != key);
+        let from_file = failure(&format!("{key}: {value}"), &[]);
+        let hint = format!("({key} is set in {})", file.display());
+        assert!(from_file.ends_with(&hint), "{from_file}");
+        let from_flag = failure("", &[&format!("--{key}={value}")]);
+        assert!(!from_flag.contains("set in"), "{from_flag}");
+    }
+    assert_eq!(unchecked_keys, [""; 0]);
+    let from_both = failure("etcd-arg: max-txn-ops=1", &["--etcd-arg=serving-threads=2"]);
+    assert!(from_both.contains("also set in the configuration files"), "{from_both}");
+}
+
+#[test]
 fn mistakes_are_named() {
     let machine = Machine::new();
     for (text, message) in [
@@ -511,6 +547,7 @@ fn mistakes_are_named() {
             "node-labels: a=b",
             "node-labels: there is no such key (did you mean node-label?)",
         ),
+        ("value-cache-bytes: 1", "put value-cache-bytes=VALUE into etcd-arg"),
         ("node-label: {a: b}", "node-label: use a value, or a list"),
         ("node-taint: a=b:Never", "node-taint: invalid value"),
         ("token: [a, b]", "token: use one value"),

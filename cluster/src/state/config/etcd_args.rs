@@ -44,7 +44,7 @@ fn parse_serving_threads(text: &str) -> std::result::Result<u16, String> {
 }
 
 impl EtcdArgs {
-    /// Returns a note for each given flag that is accepted without effect.
+    /// Returns a note for each given flag that is accepted without effect, and for a cache that is larger than the memory.
     pub fn notes(&self) -> Vec<String> {
         let compaction = "the API server compacts the datastore";
         let flags = [
@@ -65,7 +65,15 @@ impl EtcdArgs {
         let given = flags.into_iter().filter(|(_, value, _)| value.is_some());
         given
             .map(|(name, _, why)| format!("--etcd-arg {name} has no effect: {why}"))
+            .chain(self.value_cache_note())
             .collect()
+    }
+
+    fn value_cache_note(&self) -> Option<String> {
+        let memory_bytes = keelson_kvstore_cli::memory_bytes_below_value_cache(self.value_cache_bytes?)?;
+        Some(format!(
+            "--etcd-arg value-cache-bytes lets the cache outgrow the memory, which has {memory_bytes} bytes: lower it"
+        ))
     }
 
     /// Parses this node's `--etcd-arg` flags.
@@ -77,6 +85,15 @@ impl EtcdArgs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_cache_beyond_the_memory_gets_a_note() {
+        for (cache_bytes, note_count) in [(-1, 0), (1 << 20, 0), (i64::MAX, 1)] {
+            let line = vec![format!("--value-cache-bytes={cache_bytes}")];
+            let flags: EtcdArgs = crate::state::config::arguments::from_line(line).unwrap();
+            assert_eq!(flags.notes().len(), note_count, "{cache_bytes}");
+        }
+    }
 
     #[test]
     fn another_flag_of_etcd_is_refused_with_the_accepted_ones() {

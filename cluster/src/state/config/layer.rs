@@ -84,7 +84,7 @@ fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(
     if setting.is_none() && k3s::all().all(|(known, _)| known != name) {
         return Err(format!(
             "there is no such key{}; `keelson up --help` lists them",
-            super::suggestion(name)
+            super::hints::for_unknown_key(name)
         ));
     }
     let key = setting.map_or(name, |setting| setting.key);

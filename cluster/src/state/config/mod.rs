@@ -9,6 +9,7 @@ pub mod arguments;
 mod command_line;
 mod declare;
 pub mod etcd_args;
+pub mod hints;
 pub mod k3s;
 mod k3s_variables;
 mod layer;
@@ -28,8 +29,6 @@ use super::layout::Layout;
 use super::token::Token;
 use super::{Role, State};
 use arguments::name_of;
-use clap::Command;
-use clap::error::ContextKind;
 use keelson_stdx::failure::{Context, Failure, Result};
 use layer::{Entry, Layer};
 use serde::{Deserialize, Serialize};
@@ -46,18 +45,6 @@ pub const FLAG: &str = "command line";
 /// Returns whether `key` names a setting that only a control-plane node can have.
 fn is_for_control_plane(key: &str) -> bool {
     setting::find(key).is_some_and(|setting| !setting.scope.is_for_workers())
-}
-
-fn suggestion(name: &str) -> String {
-    let error = Command::new("keelson")
-        .no_binary_name(true)
-        .args(setting::all().map(|setting| &setting.flag))
-        .try_get_matches_from([format!("--{}", name.trim_start_matches('-'))])
-        .err();
-    let similar = error.and_then(|error| Some(error.get(ContextKind::SuggestedArg)?.to_string()));
-    similar
-        .map(|flag| format!(" (did you mean {}?)", flag.trim_start_matches('-')))
-        .unwrap_or_default()
 }
 
 /// Where a setting came from.
