@@ -83,7 +83,6 @@ pub fn with_setting_for_component_flag(
         .map(|key| format!("to pass it to a component, use '--{key} {name}=VALUE'").into())
         .collect();
     if !tips.is_empty() {
-        error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
     error

@@ -16,23 +16,28 @@ pub fn settings_that_pass_flag(name: &str) -> Vec<&'static str> {
         .collect()
 }
 
-/// Returns a hint in parentheses for a key that no setting has, or an empty text.
+/// Returns the hints for a key that no setting has, each in parentheses. There may be none.
 pub(super) fn for_unknown_key(name: &str) -> String {
     let name = name.trim_start_matches('-');
-    let passing_keys = settings_that_pass_flag(name);
-    if !passing_keys.is_empty() {
-        let keys = passing_keys.join(" or ");
-        return format!(" (it is a flag of a component: put {name}=VALUE into {keys})");
+    let mut hints = String::new();
+    if let Some(key) = similar_key(name) {
+        hints += &format!(" (did you mean {key}?)");
     }
+    let passing_keys = settings_that_pass_flag(name).join(" or ");
+    if !passing_keys.is_empty() {
+        hints += &format!(" (to pass it to a component, put {name}=VALUE into {passing_keys})");
+    }
+    hints
+}
+
+fn similar_key(name: &str) -> Option<String> {
     let error = Command::new("keelson")
         .no_binary_name(true)
         .args(setting::all().map(|setting| &setting.flag))
         .try_get_matches_from([format!("--{name}")])
-        .err();
-    let similar = error.and_then(|error| Some(error.get(ContextKind::SuggestedArg)?.to_string()));
-    similar
-        .map(|flag| format!(" (did you mean {}?)", flag.trim_start_matches('-')))
-        .unwrap_or_default()
+        .err()?;
+    let flag = error.get(ContextKind::SuggestedArg)?.to_string();
+    Some(flag.trim_start_matches('-').to_owned())
 }
 
 /// Adds the file or the variable to a failure that begins with a flag, if the setting came from there. The checks that
