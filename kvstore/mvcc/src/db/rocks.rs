@@ -542,6 +542,22 @@ mod tests {
     }
 
     #[test]
+    fn a_block_of_records_holds_8_kib() {
+        let directory = tempfile::tempdir().unwrap();
+        let db = Rocks::open(directory.path(), directory.path(), 1 << 20).unwrap();
+        let mut batch = db.batch().unwrap();
+        for number in 0..800_u64 {
+            batch.put(Cf::Data, &number.to_be_bytes(), &[0; 1000]);
+        }
+        db.write(batch.rows).unwrap();
+        db.flush().unwrap();
+        let data = db.cf(Cf::Data).unwrap();
+        let properties = db.db.property_value_cf(data, "rocksdb.aggregated-table-properties");
+        let properties = properties.unwrap().unwrap();
+        assert!(properties.starts_with("# data blocks=100;"), "{properties}");
+    }
+
+    #[test]
     fn a_larger_store_has_larger_files_and_memtables_have_a_bound() {
         const MIB: u64 = 1 << 20;
         for (stored, memtable) in [
