@@ -15,21 +15,21 @@ pub(super) enum Entry {
 
 pub(super) struct Compact {
     recent: Arc<Recent>,
-    /// The text is packed when the object is first dropped: most versions are replaced before that.
-    forms: Mutex<(Packed, Option<Stored>)>,
+    json: Packed,
+    decoded: Mutex<Option<Stored>>,
 }
 
 /// The compact entries of one store that hold their decoded objects.
 pub(super) struct Recent {
     pub decode: Decode,
     queue: Mutex<Queue>,
+    packer: Mutex<Packer>,
 }
 
 struct Queue {
     /// The oldest first.
     entries: VecDeque<Weak<Compact>>,
     capacity: usize,
-    packer: Packer,
 }
 
 impl Recent {
@@ -37,18 +37,27 @@ impl Recent {
         let queue = Mutex::new(Queue {
             entries: VecDeque::new(),
             capacity,
-            packer: Packer::default(),
         });
-        Arc::new(Recent { decode, queue })
+        Arc::new(Recent {
+            decode,
+            queue,
+            packer: Mutex::default(),
+        })
+    }
+
+    fn compact(self: &Arc<Self>, object: Stored, json: &str) -> Arc<Compact> {
+        let mut json = Bytes::copy_from_slice(json.as_bytes()).into();
+        self.packer.lock().pack(&mut json);
+        Arc::new(Compact {
+            recent: self.clone(),
+            json,
+            decoded: Mutex::new(Some(object)),
+        })
     }
 
     /// The entry of an object that `decode` has made of `json`.
     pub fn entry(self: &Arc<Self>, object: Stored, json: &str) -> Entry {
-        let forms = Mutex::new((Bytes::copy_from_slice(json.as_bytes()).into(), Some(object)));
-        let compact = Arc::new(Compact {
-            recent: self.clone(),
-            forms,
-        });
+        let compact = self.compact(object, json);
         self.push(&compact, 1);
         Entry::Compact(compact)
     }
@@ -60,14 +69,9 @@ impl Recent {
 
     /// Lends an entry whose object is decoded only meanwhile.
     pub fn with_brief_entry(self: &Arc<Self>, object: Stored, json: &str, insert: impl FnOnce(Entry)) {
-        let mut text = Bytes::copy_from_slice(json.as_bytes()).into();
-        self.queue.lock().packer.pack(&mut text);
-        let compact = Arc::new(Compact {
-            recent: self.clone(),
-            forms: Mutex::new((text, Some(object))),
-        });
+        let compact = self.compact(object, json);
         insert(Entry::Compact(compact.clone()));
-        compact.forms.lock().1 = None;
+        *compact.decoded.lock() = None;
     }
 
     fn push(&self, entry: &Arc<Compact>, read_together: usize) {
@@ -78,9 +82,7 @@ impl Recent {
         if queue.entries.len() > queue.capacity
             && let Some(oldest) = queue.entries.pop_front().and_then(|entry| entry.upgrade())
         {
-            let (text, object) = &mut *oldest.forms.lock();
-            queue.packer.pack(text);
-            *object = None;
+            *oldest.decoded.lock() = None;
         }
     }
 }
@@ -91,10 +93,8 @@ impl Entry {
         match self {
             Entry::Decoded(object) => Some(object.clone()),
             Entry::Compact(compact) => {
-                let (text, object) = &*compact.forms.lock();
-                object
-                    .clone()
-                    .or_else(|| (compact.recent.decode)(&text.unpack()).ok().map(Arc::from))
+                let decoded = compact.decoded.lock().clone();
+                decoded.or_else(|| (compact.recent.decode)(&compact.json.unpack()).ok().map(Arc::from))
             }
         }
     }
@@ -103,7 +103,7 @@ impl Entry {
     pub fn read(&self, together: usize) -> Option<Stored> {
         let object = self.peek()?;
         if let Entry::Compact(compact) = self {
-            let is_new = compact.forms.lock().1.replace(object.clone()).is_none();
+            let is_new = compact.decoded.lock().replace(object.clone()).is_none();
             if is_new {
                 compact.recent.push(compact, together);
             }
@@ -116,6 +116,19 @@ impl Entry {
 mod tests {
     use super::*;
     use crate::informer::{Slim, erased::decode};
+
+    #[test]
+    fn the_text_of_a_decoded_object_is_compressed_too() {
+        let recent = Recent::new(decode::<Slim>, usize::MAX);
+        let json = format!(r#"{{"metadata": {{"name": "{}"}}}}"#, "a".repeat(4000));
+        let held_bytes = || {
+            let entry = recent.entry(decode::<Slim>(json.as_bytes()).unwrap().into(), &json);
+            let Entry::Compact(compact) = entry else { unreachable!() };
+            compact.json.held_bytes()
+        };
+        // The packer learns from the first megabyte.
+        assert!(std::iter::repeat_with(held_bytes).take(1000).any(|bytes| bytes < 400));
+    }
 
     #[test]
     fn only_recent_objects_stay_decoded() {
