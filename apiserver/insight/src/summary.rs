@@ -34,7 +34,7 @@ pub async fn list(view: &View, request: &Request) -> Result<List> {
     let key: fn(&Object) -> Key<'_> = match by {
         "phase" => |pod| ("", pod.digest.phase().into()),
         "node" => |pod| ("", view::node_name(pod).into()),
-        "namespace" => |pod| (&pod.meta.namespace, (&pod.meta.namespace).into()),
+        "namespace" => |pod| (&pod.meta.namespace, (&*pod.meta.namespace).into()),
         "owner" => |pod| {
             (
                 &pod.meta.namespace,

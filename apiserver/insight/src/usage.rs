@@ -36,7 +36,7 @@ async fn page(view: &View, request: &Request, plural: &str, query: &str) -> Resu
     let (is_pods, limit) = (plural == "pods", request.limit()?);
     let mut objects = view.select(built_in(plural)?, request).await?;
     objects.retain(|object| {
-        (request.name.is_empty() || request.name == object.meta.name)
+        (request.name.is_empty() || request.name == *object.meta.name)
             && !(is_pods && view::node_name(object).is_empty())
             && *key(object) > *request.text("continue")
     });

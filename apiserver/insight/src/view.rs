@@ -75,7 +75,7 @@ pub fn controller(pod: &Object) -> Option<(Cow<'_, str>, Cow<'_, str>)> {
 /// The workload of a pod, or the pod itself.
 pub fn workload(pod: &Object) -> (String, String) {
     let Some((kind, name)) = controller(pod).filter(|(kind, _)| kind != "Node") else {
-        return ("Pod".into(), pod.meta.name.clone());
+        return ("Pod".into(), pod.meta.name.to_string());
     };
     let (kind, name) = keelson_reports::logs::workload((&kind, &name), pod.label("pod-template-hash"));
     (kind.into(), name.into())
@@ -93,7 +93,7 @@ pub fn uid_on_node(pod: &Object) -> Result<String> {
     {
         return Ok(uid);
     }
-    Ok(pod.meta.uid.clone())
+    Ok(pod.meta.uid.to_string())
 }
 
 /// Returns the uid of the static pod that a mirror pod stands for.

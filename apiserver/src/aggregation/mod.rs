@@ -195,7 +195,7 @@ struct Feed(Arc<Aggregation>);
 impl Feed {
     fn read(object: &Object) -> Option<Value> {
         stored::decode(kind().ok()?, &object.value.unpack(), object.revision)
-            .inspect_err(|error| tracing::error!(name = object.meta.name, %error, "read an APIService"))
+            .inspect_err(|error| tracing::error!(name = &*object.meta.name, %error, "read an APIService"))
             .ok()
     }
 }
@@ -205,7 +205,7 @@ impl Follower for Feed {
         let mut entries = self.0.entries.lock();
         let mut before = std::mem::take(&mut *entries);
         for object in objects {
-            let name = object.meta.name.clone();
+            let name = object.meta.name.to_string();
             if let Some(value) = Self::read(object) {
                 let entry = self.0.entry(value, before.remove(&name));
                 entries.insert(name, entry);
@@ -218,7 +218,7 @@ impl Follower for Feed {
     fn put(&self, object: &Object) {
         let Some(value) = Self::read(object) else { return };
         let mut entries = self.0.entries.lock();
-        let name = object.meta.name.clone();
+        let name = object.meta.name.to_string();
         let before = entries.remove(&name);
         let server = |e: &Entry| e.remote.as_ref().map(|(remote, _)| Arc::as_ptr(remote));
         let server_before = before.as_ref().and_then(server);

@@ -151,11 +151,15 @@ fn apply(cacher: &Cacher, items: Vec<WatchItem>, packer: &mut Option<Packer>) {
     for (item, object) in items.into_iter().zip(objects) {
         match item {
             WatchItem::Put { kv, .. } => {
+                let earlier = state.objects.get(&kv.key);
                 // A follower keeps the last version that could be read.
-                let object = object.inspect(|object| cacher.report_put(object)).unwrap_or_else(|| {
-                    let last_uid = state.objects.get(&kv.key).map_or("", |last| last.meta.uid.as_str());
+                let mut object = object.inspect(|object| cacher.report_put(object)).unwrap_or_else(|| {
+                    let last_uid = earlier.map_or("", |earlier| &earlier.meta.uid);
                     Object::load(&cacher.kind, &kv, last_uid)
                 });
+                if let Some(earlier) = earlier {
+                    object.share_names_with(earlier);
+                }
                 replaced_bytes += state.apply(&kv.key, Some(Arc::new(object)), kv.mod_revision, now);
             }
             WatchItem::Delete { key, revision, .. } => {

@@ -86,7 +86,7 @@ impl Fixture {
 }
 
 fn names(p: &Page) -> Vec<&str> {
-    p.items.iter().map(|o| o.meta.name.as_str()).collect()
+    p.items.iter().map(|o| &*o.meta.name).collect()
 }
 
 /// One event in words: `ADDED a@5`, `BOOKMARK@7`, `END@7` for the initial events' bookmark, `ERROR 410`.
@@ -130,6 +130,27 @@ async fn a_list_sees_every_write_before_it() {
     f.store.put(b"/registry/other/x", Bytes::new(), 0, 0).await.unwrap();
     let page = f.list(ListOptions::default()).await.unwrap();
     assert_eq!(page.revision, f.store.current_revision().await.unwrap());
+}
+
+#[tokio::test]
+async fn versions_of_an_object_share_the_names_that_are_equal() {
+    let fixture = fixture();
+    let mut versions = Vec::new();
+    for node in ["first", "first", "second"] {
+        fixture.put("ns", "web", "x", node).await;
+        versions.extend(fixture.list(ListOptions::default()).await.unwrap().items);
+    }
+    let [created, updated, moved] = &versions[..] else {
+        panic!("{versions:?}");
+    };
+    for later in [updated, moved] {
+        assert_eq!(later.key.as_ptr(), created.key.as_ptr());
+        assert!(Arc::ptr_eq(&later.meta.name, &created.meta.name));
+        assert!(Arc::ptr_eq(&later.meta.namespace, &created.meta.namespace));
+    }
+    let node_address = |pod: &Object| pod.indexed.as_deref().map(str::as_ptr);
+    assert_eq!(node_address(updated), node_address(created));
+    assert_eq!(moved.indexed.as_deref(), Some("second"));
 }
 
 #[tokio::test]

@@ -25,7 +25,7 @@ impl Entry {
     /// watches of them go on. `None` when the stored object is damaged.
     pub fn read(object: &Object, before: Option<&Arc<Entry>>, dialer: &Dialer) -> Option<Entry> {
         let definition = without_schemas(object)
-            .inspect_err(|error| tracing::error!(name = object.meta.name, %error, "read a definition"))
+            .inspect_err(|error| tracing::error!(name = &*object.meta.name, %error, "read a definition"))
             .ok()?;
         let same = before.filter(|b| facts(&b.definition) == facts(&definition));
         let converter =

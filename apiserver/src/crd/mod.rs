@@ -96,7 +96,7 @@ impl Follower for Feed {
         let mut entries = self.0.entries.lock();
         let before = std::mem::take(&mut *entries);
         for object in objects {
-            let name = object.meta.name.clone();
+            let name = object.meta.name.to_string();
             if let Some(entry) = Entry::read(object, before.get(&name), &self.0.dialer) {
                 entries.insert(name, Arc::new(entry));
             }
@@ -106,7 +106,7 @@ impl Follower for Feed {
 
     fn put(&self, object: &Object) {
         let mut entries = self.0.entries.lock();
-        let name = object.meta.name.clone();
+        let name = object.meta.name.to_string();
         let Some(entry) = Entry::read(object, entries.get(&name), &self.0.dialer) else {
             return;
         };

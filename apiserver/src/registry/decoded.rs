@@ -42,7 +42,7 @@ impl DecodedObjects {
                 .slots
                 .iter()
                 .filter_map(|slot| Some(slot.lock().as_ref()?.tree.clone()));
-            if let Some(tree) = trees.find(|tree| tree["metadata"]["uid"] == object.meta.uid.as_str()) {
+            if let Some(tree) = trees.find(|tree| tree["metadata"]["uid"] == *object.meta.uid) {
                 return Ok(tree);
             }
         }

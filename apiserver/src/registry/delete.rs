@@ -202,8 +202,8 @@ impl Registry {
                 let mut deletions = Vec::with_capacity(batch.len());
                 for o in batch {
                     let one = WriteRequest {
-                        name: o.meta.name.clone(),
-                        namespace: o.meta.namespace.clone(),
+                        name: o.meta.name.to_string(),
+                        namespace: o.meta.namespace.to_string(),
                         ..ask.clone()
                     };
                     deletions.push(async move { self.delete(&one, options).await });

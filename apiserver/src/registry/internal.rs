@@ -112,7 +112,7 @@ impl Objects for Internal {
             let pods = keelson_kinds::find("", "v1", "pods")?;
             self.0.upgrade()?.known(pods, namespace, name)
         };
-        known().is_some_and(|pod| pod.meta.uid == uid && pod.indexed.as_deref() == Some(node))
+        known().is_some_and(|pod| *pod.meta.uid == *uid && pod.indexed.as_deref() == Some(node))
     }
 
     async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Arc<Value>>, ApiError> {

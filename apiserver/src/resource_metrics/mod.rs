@@ -101,7 +101,7 @@ impl ResourceMetrics {
         let reports = join_all(nodes.iter().map(|node| self.scraper.report(node))).await;
         let reports: HashMap<_, _> = nodes.into_iter().zip(reports).collect();
         let measured = pods.iter().zip(&hosts).filter_map(|(pod, host)| {
-            let key = (pod.meta.namespace.clone(), pod.meta.name.clone());
+            let key = (pod.meta.namespace.to_string(), pod.meta.name.to_string());
             let containers = reports.get(host)?.pods.get(&key)?;
             let total = containers.values().copied().reduce(Usage::plus)?;
             let each = containers
@@ -120,9 +120,9 @@ fn core_kind(plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
 impl Measured {
     fn new(of: &Object, total: Usage, field: &str, figures: Value) -> Self {
         let now = jiff::Timestamp::now();
-        let mut metadata = json!({"name": of.meta.name, "creationTimestamp": time::format(now)});
+        let mut metadata = json!({"name": &*of.meta.name, "creationTimestamp": time::format(now)});
         if !of.meta.namespace.is_empty() {
-            metadata["namespace"] = of.meta.namespace.as_str().into();
+            metadata["namespace"] = (&*of.meta.namespace).into();
         }
         if of.meta.labels.iter().next().is_some() {
             metadata["labels"] = of.meta.labels.iter().collect();

@@ -229,7 +229,7 @@ impl Store {
         match entry.object.tree(entry.kind) {
             Ok(object) => self.compile(entry.kind, &object),
             Err(error) => {
-                let name = &entry.object.meta.name;
+                let name = &*entry.object.meta.name;
                 tracing::error!(kind = ?entry.kind, name, %error, "read the configuration of admission");
                 Compiled::Damaged
             }
@@ -316,7 +316,7 @@ impl Feed {
             object: object.clone(),
             compiled: OnceLock::new(),
         };
-        ((self.kind.id, object.meta.name.clone()), Arc::new(entry))
+        ((self.kind.id, object.meta.name.to_string()), Arc::new(entry))
     }
 }
 

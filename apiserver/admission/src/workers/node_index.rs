@@ -81,11 +81,9 @@ impl NodeIndex {
     }
 
     fn put_into(&self, table: &mut Table, object: &Object) {
+        let name = object.meta.name.to_string();
         // The cache has checked that it can be read.
-        let (name, node) = (
-            &object.meta.name,
-            object.project(self.kind, &self.fields).unwrap_or_default(),
-        );
+        let node = object.project(self.kind, &self.fields).unwrap_or_default();
         let ips = Vec::from_iter(
             items(&node["status"]["addresses"])
                 .iter()
@@ -94,9 +92,9 @@ impl NodeIndex {
         let ranges = items(&node["spec"]["podCIDRs"])
             .iter()
             .filter_map(|range| text(range).parse().ok());
-        table.remove(name);
+        table.remove(&name);
         table.by_address.extend(ips.iter().map(|ip| (*ip, name.clone())));
-        table.by_name.insert(name.clone(), (ips, ranges.collect()));
+        table.by_name.insert(name, (ips, ranges.collect()));
     }
 }
 

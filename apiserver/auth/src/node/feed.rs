@@ -74,7 +74,7 @@ impl Feed {
             id.and_then(|id| codec::field_at(id, &raw, path).ok())
                 .unwrap_or_default()
         };
-        let key = (object.meta.namespace.clone(), object.meta.name.clone());
+        let key = (object.meta.namespace.to_string(), object.meta.name.to_string());
         let node = object.indexed.as_deref().unwrap_or_default();
         if node.is_empty() {
             graph.remove_pod(&key);

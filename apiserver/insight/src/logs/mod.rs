@@ -111,7 +111,7 @@ impl Job {
         if with_past {
             let all = cluster.objects(built_in("nodes")?, "", "").await?;
             let past = match &self.journal {
-                _ if all.len() <= ASK_ALL_MAX => all.iter().map(|node| node.meta.name.clone()).collect(),
+                _ if all.len() <= ASK_ALL_MAX => all.iter().map(|node| node.meta.name.to_string()).collect(),
                 Some(journal) => {
                     let deleted = journal.deleted_pods(&self.view, query, Depth::AllRings).await?;
                     deleted
@@ -128,7 +128,7 @@ impl Job {
             work::step(10);
             let node = view::node_name(&pod);
             let facts = || PodFacts {
-                name: pod.meta.name.clone(),
+                name: pod.meta.name.to_string(),
                 labels: pod
                     .meta
                     .labels
@@ -162,7 +162,7 @@ async fn select_cron_job(view: &View, query: &mut Query) -> Result<()> {
         work::step(10);
         let is_scheduled = workload(("Job", &job.meta.name), None) == ("CronJob", query.name.as_str());
         if !is_scheduled && digest::controller(&job.raw()) == Some(("CronJob", &query.name)) {
-            names.push(job.meta.name.clone());
+            names.push(job.meta.name.to_string());
         }
     }
     query.jobs = names[names.len().saturating_sub(NAMED_JOBS_MAX)..].join(",");

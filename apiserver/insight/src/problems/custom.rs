@@ -58,14 +58,14 @@ impl Survey<'_> {
                     continue;
                 };
                 let cause = self.explained.get(&subject);
-                if let Some(cause) = cause.or(self.explained_owners.get(&object.meta.uid)).cloned() {
+                if let Some(cause) = cause.or(self.explained_owners.get(&*object.meta.uid)).cloned() {
                     self.add_consequence(&cause, problem.subject);
                     continue;
                 }
                 charge.add(problem.size_bytes())?;
                 let owners = items(&tree["metadata"]["ownerReferences"]).iter().take(OWNERS_MAX);
                 let owner_uids = owners.map(|owner| quote(&owner["uid"])).collect();
-                failing.push((object.meta.uid.clone(), Failing { problem, owner_uids }));
+                failing.push((object.meta.uid.to_string(), Failing { problem, owner_uids }));
             }
         }
         self.add_deepest(&failing);

@@ -370,7 +370,7 @@ impl Survey<'_> {
                 .lt(namespace.bytes().chain(*b"/"))
         });
         let later = self.pods[start..].iter().map(|pod| &**pod);
-        later.take_while(move |pod| pod.meta.namespace == namespace)
+        later.take_while(move |pod| *pod.meta.namespace == *namespace)
     }
 
     /// The pods of a namespace that have not ended and match; `None` if the user may not list them.

@@ -40,7 +40,7 @@ impl Survey<'_> {
             if sees_nodes && self.is_readable("Node", &object) {
                 self.node(&node, pod_count);
                 if node["spec"]["unschedulable"] == true {
-                    self.cordoned_nodes.insert(object.meta.name.clone());
+                    self.cordoned_nodes.insert(object.meta.name.to_string());
                 }
             }
             let findings: Vec<Value> = meta::annotation(&node, FINDINGS)
@@ -64,7 +64,7 @@ impl Survey<'_> {
                         );
                     }
                     Finding::DiskFillingUp { percent }
-                        if sees_nodes && !self.pressed_nodes.contains_key(&object.meta.name) =>
+                        if sees_nodes && !self.pressed_nodes.contains_key(&*object.meta.name) =>
                     {
                         let what = format!("has used over {percent}% of the disk that its local volumes share");
                         let next = "Free space on it, or enlarge its disk";
@@ -82,14 +82,14 @@ impl Survey<'_> {
                         of_pods
                             .entry(pod.clone())
                             .or_default()
-                            .push((object.meta.name.clone(), finding));
+                            .push((object.meta.name.to_string(), finding));
                     }
                 }
             }
         }
         for pod in pods.iter() {
             for (_, finding) in of_pods
-                .get(&pod.meta.uid)
+                .get(&*pod.meta.uid)
                 .into_iter()
                 .flatten()
                 .filter(|(node, _)| node == view::node_name(pod))

@@ -272,7 +272,7 @@ impl Survey<'_> {
         let failure = containers::failure(case);
         if let Some((_, job)) = view::controller(object).filter(|(kind, _)| kind == "Job") {
             self.job_failures
-                .insert((object.meta.namespace.clone(), job.into()), failure);
+                .insert((object.meta.namespace.to_string(), job.into()), failure);
             return None;
         }
         let ended = items(&status["conditions"])

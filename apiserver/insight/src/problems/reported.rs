@@ -274,7 +274,7 @@ impl Survey<'_> {
             return Ok(None);
         };
         // The Events of a Node have its name as their uid.
-        let is_same = [&object.meta.uid, &object.meta.name].contains(&&event.uid) || event.uid.is_empty();
+        let is_same = [&*object.meta.uid, &*object.meta.name].contains(&event.uid.as_str()) || event.uid.is_empty();
         if !is_same || object.meta.deletion_timestamp {
             return Ok(None);
         }

@@ -142,7 +142,7 @@ impl Survey<'_> {
         }
         let decode = decoder("persistentvolumes", "metadata(name,labels),spec,status(phase)")?;
         let mut volumes = self.view.list(built_in("persistentvolumes")?).await?;
-        volumes.retain(|volume| !volume.is_damaged && (named.is_empty() || volume.meta.name == named));
+        volumes.retain(|volume| !volume.is_damaged && (named.is_empty() || *volume.meta.name == *named));
         let unbound = volumes
             .iter()
             .filter(|volume| !named.is_empty() || !volume.digest.is_well);

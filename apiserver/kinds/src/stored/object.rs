@@ -40,15 +40,15 @@ pub struct Object {
     custom: Option<Box<CustomFacts>>,
 }
 
-// With the counts of its `Arc` it must fit a block of 256 bytes: the next size is 320.
-const _: () = assert!(size_of::<Object>() <= 240);
+// With the counts of its `Arc` it must fit a block of 224 bytes: the next size is 256.
+const _: () = assert!(size_of::<Object>() <= 208);
 
 /// What a cache keeps of [`SlimMeta`].
 #[derive(Clone, Debug)]
 pub struct Meta {
-    pub name: String,
-    pub namespace: String,
-    pub uid: String,
+    pub name: Arc<str>,
+    pub namespace: Arc<str>,
+    pub uid: Arc<str>,
     pub labels: Labels,
     pub deletion_timestamp: bool,
 }
@@ -114,9 +114,9 @@ impl Object {
             key: Bytes::copy_from_slice(&kv.key),
             meta: Meta {
                 labels: Labels::new(&meta.labels),
-                name: meta.name,
-                namespace: meta.namespace,
-                uid: meta.uid,
+                name: meta.name.into(),
+                namespace: meta.namespace.into(),
+                uid: meta.uid.into(),
                 deletion_timestamp: meta.deletion_timestamp,
             },
             is_damaged: false,
@@ -222,6 +222,21 @@ impl Object {
         }
     }
 
+    /// Replaces its key and its names by those of an earlier version, where they are equal. A cache's history holds
+    /// several versions of an object, and these would be a quarter of each.
+    pub fn share_names_with(&mut self, earlier: &Object) {
+        fn share<T: Clone + PartialEq>(own: &mut T, earlier: &T) {
+            if own == earlier {
+                *own = earlier.clone();
+            }
+        }
+        share(&mut self.key, &earlier.key);
+        share(&mut self.meta.name, &earlier.meta.name);
+        share(&mut self.meta.namespace, &earlier.meta.namespace);
+        share(&mut self.meta.uid, &earlier.meta.uid);
+        share(&mut self.indexed, &earlier.indexed);
+    }
+
     /// Bytes that holding it costs, about.
     pub fn size_bytes(&self) -> usize {
         self.value.held_bytes() + 2 * self.key.len() + self.meta.labels.size_bytes() + size_of::<Object>()
@@ -276,8 +291,8 @@ impl<'a> Fields<'a> {
     pub fn get(&self, path: &str) -> Cow<'a, str> {
         let Fields { kind, object, .. } = *self;
         let stored = match (path, &object.indexed, &kind.representation) {
-            ("metadata.name", ..) => return object.meta.name.as_str().into(),
-            ("metadata.namespace", ..) => return object.meta.namespace.as_str().into(),
+            ("metadata.name", ..) => return (&*object.meta.name).into(),
+            ("metadata.namespace", ..) => return (&*object.meta.namespace).into(),
             (_, Some(value), _) if kind.strategy().indexed_field() == Some(path) => return Cow::Borrowed(value),
             (.., Representation::BuiltIn { stored, .. }) => *stored,
             (.., Representation::Custom(custom)) => {
