@@ -347,3 +347,15 @@ async fn ten_thousand_connections_are_served_at_once() {
     still_serves(&server).await;
     server.shutdown().await;
 }
+
+#[tokio::test]
+async fn a_refusal_before_a_large_body_announces_the_close() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(options(directory.path())).await.unwrap();
+    let mut socket = TcpStream::connect(server.client_addr().unwrap()).await.unwrap();
+    let head = b"POST /unknown HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n";
+    socket.write_all(head).await.unwrap();
+    let response = String::from_utf8(until_closed(socket).await).unwrap();
+    assert!(response.contains("connection: close"), "{response}");
+    server.shutdown().await;
+}

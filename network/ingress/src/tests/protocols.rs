@@ -246,3 +246,11 @@ async fn a_paused_stream_of_short_messages_loses_none_and_breaks_no_other_reques
     assert!(received == expected, "{} bytes", received.len());
     get("/other").await;
 }
+
+#[tokio::test]
+async fn a_refusal_before_a_large_body_announces_the_close() {
+    let fixture = one_route().await;
+    let mut stream = fixture.connect(80).await;
+    let head = "POST / HTTP/1.1\r\nHost: unknown\r\nContent-Length: 1000000\r\n\r\n";
+    exchange(&mut stream, head, "connection: close").await;
+}
