@@ -12,14 +12,14 @@ use crate::{
     log_store::READ_BYTES_MAX,
     machine::{AnyMachine, MachineAdapter, Parts, Progress},
     marker::Marker,
-    proposer, purge,
+    purge,
     recovery::Recovery,
     repair::Repairs,
     runtime::{self, Instant},
     scribe::Demand,
     snapshot, start,
     state_writer::{self, StateWriter},
-    types::{Reply, Types, entry_from_wal, entry_id},
+    types::{Types, entry_from_wal, entry_id},
     waiters::Waiters,
     watcher::{Published, Watcher, from_fatal, stopped, watch_members},
 };
@@ -29,7 +29,7 @@ use keelson_wal::Wal;
 use openraft::{Raft, async_runtime::watch::WatchReceiver, type_config::alias::WatchReceiverOf};
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
+    atomic::{AtomicBool, Ordering},
 };
 use tokio::sync::watch;
 
@@ -64,12 +64,11 @@ pub(crate) struct Inner {
     pub(crate) changes: Arc<Changes>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) repairs: Arc<Repairs>,
-    forwarder: Arc<Forwarder>,
-    waiters: Arc<Waiters>,
+    pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) waiters: Arc<Waiters>,
     pub(crate) snapshots: Arc<snapshot::Receiver>,
     data: WatchReceiverOf<Types, openraft::metrics::RaftDataMetrics<Types>>,
     pub(crate) demand: Arc<Demand>,
-    pending_bytes: AtomicUsize,
     stop: StopSignal,
     closed: AtomicBool,
 }
@@ -182,32 +181,6 @@ impl Drop for StopSignal {
     }
 }
 
-/// Counts one proposal until it is answered or given up.
-struct Pending<'a> {
-    inner: &'a Inner,
-    bytes: usize,
-}
-
-impl<'a> Pending<'a> {
-    fn enter(inner: &'a Inner, bytes: usize) -> Result<Self, Error> {
-        let count = inner.demand.proposals.fetch_add(1, Ordering::Relaxed) + 1;
-        let all_bytes = inner.pending_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        // Counted before it is compared, so that the drop takes it back either way.
-        let this = Pending { inner, bytes };
-        if count > PENDING_PROPOSALS_MAX || all_bytes > PENDING_BYTES_MAX {
-            return Err(Error::TooManyPending);
-        }
-        Ok(this)
-    }
-}
-
-impl Drop for Pending<'_> {
-    fn drop(&mut self) {
-        self.inner.demand.proposals.fetch_sub(1, Ordering::Relaxed);
-        self.inner.pending_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
-
 impl Inner {
     /// [`crate::Node::start`].
     pub(crate) fn start(
@@ -296,7 +269,6 @@ impl Inner {
             data: raft.data_metrics(),
             repairs,
             demand,
-            pending_bytes: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
             machine,
             options,
@@ -316,7 +288,7 @@ impl Inner {
         Ok(inner)
     }
 
-    fn check_open(&self) -> Result<(), Error> {
+    pub(crate) fn check_open(&self) -> Result<(), Error> {
         if let Some(e) = self.context.published.failed.borrow().as_ref() {
             return Err(e.clone());
         }
@@ -326,105 +298,12 @@ impl Inner {
         Ok(())
     }
 
-    /// [`crate::Node::propose`], with an answer whose type is yet to be told.
-    pub(crate) fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<(u64, Reply), Error>> {
-        Box::pin(async move {
-            let result = self.propose_counted(command).await;
-            if result.is_err() {
-                let failed = &self.context.counters.proposals_failed;
-                failed.fetch_add(1, Ordering::Relaxed);
-            }
-            result
-        })
-    }
-
-    async fn propose_counted(&self, command: Bytes) -> Result<(u64, Reply), Error> {
-        self.check_open()?;
-        if command.len() > COMMAND_BYTES_MAX {
-            return Err(Error::TooLarge {
-                bytes: command.len(),
-                limit_bytes: COMMAND_BYTES_MAX,
-            });
-        }
-        if self.is_behind() {
-            return Err(Error::TooManyPending);
-        }
-        let _pending = Pending::enter(self, command.len())?;
-        let published = &self.context.published;
-        if published.reads_are_local.load(Ordering::Acquire) {
-            // Alone nobody can take the leadership away, and no timer runs.
-            return self.propose_here(command).await;
-        }
-        let request = self.context.timers.request();
-        let deadline = Instant::now() + request;
-        let mut first_leader = None;
-        loop {
-            let seen = *published.leader.borrow();
-            first_leader = first_leader.or(seen.leader);
-            let attempt = async {
-                match seen.leader {
-                    _ if seen.is_leader => self.propose_here(command.clone()).await,
-                    Some(leader) if leader != self.options.node_id => self.propose_there(&command).await,
-                    // None, or one that has yet to apply its predecessors' entries.
-                    leader => Err(Error::NotLeader { leader }),
-                }
-            };
-            match runtime::timeout_at(deadline, attempt).await {
-                // It was not logged: another try is no second one.
-                Ok(Err(Error::NotLeader { .. } | Error::Unavailable)) => {}
-                Ok(answer) => return answer,
-                Err(_) => {
-                    let now = published.leader.borrow().leader;
-                    return Err(match now {
-                        Some(_) if now == first_leader => Error::TimedOut,
-                        _ => Error::LeaderLost,
-                    });
-                }
-            }
-            self.check_open()?;
-            let wait = Box::pin(self.wait_for_news(seen));
-            if runtime::timeout_at(deadline, wait).await.is_err() {
-                return Err(match published.leader.borrow().leader {
-                    None if first_leader.is_some() => Error::LeaderLost,
-                    _ => Error::TimedOut,
-                });
-            }
-        }
-    }
-
     /// Until the leader is another, or for a heartbeat: it may be the same, and ready now.
-    async fn wait_for_news(&self, seen: LeaderState) {
+    pub(crate) async fn wait_for_news(&self, seen: LeaderState) {
         let mut leader = self.context.published.leader.subscribe();
         let changed = leader.wait_for(|s| *s != seen);
         // Either is a reason to look again.
         drop(runtime::timeout(self.context.timers.heartbeat, changed).await);
-    }
-
-    /// As leader.
-    async fn propose_here(&self, command: Bytes) -> Result<(u64, Reply), Error> {
-        match proposer::propose(&self.raft, command).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Box::pin(self.why_ended()).await),
-        }
-    }
-
-    /// A core that fails drops its proposals a moment before the watcher tells why.
-    async fn why_ended(&self) -> Error {
-        let mut failed = self.context.published.failed.subscribe();
-        if self.is_open() {
-            drop(runtime::timeout(self.context.timers.election, failed.wait_for(Option::is_some)).await);
-        }
-        self.check_open().err().unwrap_or(Error::Shutdown)
-    }
-
-    /// By way of the leader, answered by this member's own apply.
-    async fn propose_there(&self, command: &[u8]) -> Result<(u64, Reply), Error> {
-        let mut waiting = self.waiters.enter();
-        self.forwarder.push(waiting.origin, command);
-        match (&mut waiting.answer).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Error::Shutdown),
-        }
     }
 
     /// The index to read at, where this member need not ask for it: the only voter answers a write after it has applied

@@ -1,6 +1,7 @@
 //! One member: what the server of the datastore talks to.
 use crate::{
-    Error, InspectedLog, Member, Members, NoTransport, Options, PeerHandler, PeerProgress, Start, Stats, Transport,
+    Error, InspectedLog, Member, Members, NoTransport, Options, PeerHandler, PeerProgress, Proposal, Start, Stats,
+    Transport,
     inner::{Inner, LeaderState},
     machine::{AnyMachine, Erased},
 };
@@ -97,15 +98,8 @@ impl<M: StateMachine> Node<M> {
     /// Logs the command, waits until it is durable and applied here, and returns its index and the machine's answer. A
     /// follower sends it to the leader. Dropping the future does not take the command back, and after
     /// [`Error::TimedOut`], [`Error::LeaderLost`] and [`Error::LeaderChanged`] it may still be applied; never twice.
-    pub async fn propose(&self, command: Bytes) -> Result<(u64, M::Response), Error> {
-        let (index, reply) = self.inner.propose(command).await?;
-        Ok((index, Self::typed(reply)?))
-    }
-
-    fn typed(reply: crate::types::Reply) -> Result<M::Response, Error> {
-        reply
-            .into_answer()
-            .ok_or_else(|| Error::Fatal("the state machine's answer has another type".into()))
+    pub fn propose(&self, command: Bytes) -> Proposal<M::Response> {
+        Proposal::begin(self.inner.clone(), command)
     }
 
     /// A barrier: when it returns Ok, the local state machine has applied everything that was acknowledged anywhere in

@@ -25,6 +25,8 @@ const ENTRIES_HERE_MAX: usize = 32;
 pub(crate) struct Demand {
     /// Proposals that are under way.
     pub proposals: AtomicUsize,
+    /// The length of their commands together.
+    pub proposal_bytes: AtomicUsize,
     /// Reads that asked for an index, ever.
     pub reads: AtomicU64,
 }

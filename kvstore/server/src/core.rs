@@ -10,7 +10,6 @@ use crate::slow::SlowApplies;
 use crate::threads::{Threads, aside_if};
 use crate::watch::Hub;
 use crate::{Ended, Limits, check, status};
-use bytes::Bytes;
 use keelson_mvcc::{Command, ReadError, Reply, Store, txn};
 use keelson_proto::etcdserverpb as pb;
 use keelson_raft::{LeaderState, runtime};
@@ -119,45 +118,6 @@ impl Core {
         self.log.read_index().await.map(drop).map_err(|e| status::raft(&e))
     }
 
-    pub async fn propose(&self, caller: &Caller, command: Command) -> Result<Reply, Status> {
-        let asker = self.require_command(caller, &command).await?;
-        let encoded: Bytes = command.encode_for(&asker);
-        if encoded.len() > self.limits.request_bytes {
-            return Err(status::request_too_large());
-        }
-        if !self
-            .quota
-            .has_room(&command, encoded.len())
-            .map_err(|e| status::storage(&e))?
-        {
-            self.raise_nospace().await;
-            return Err(status::no_space());
-        }
-        self.check_needed_records(&command).await?;
-        let (_, answer) = self.log.propose(encoded).await.map_err(|e| status::raft(&e))?;
-        answer.map_err(status::refused)
-    }
-
-    async fn raise_nospace(&self) {
-        let alarm = pb::AlarmType::Nospace as i32;
-        if self.store.alarms().contains(&(self.member_id, alarm)) {
-            return;
-        }
-        tracing::warn!(
-            quota_bytes = self.quota.bytes_max,
-            "the store has reached its quota: alarm NOSPACE"
-        );
-        let action = pb::alarm_request::AlarmAction::Activate as i32;
-        let command = Command::Alarm(pb::AlarmRequest {
-            action,
-            member_id: self.member_id,
-            alarm,
-        });
-        if let Err(error) = self.log.propose(command.encode()).await {
-            tracing::warn!(%error, "raise the alarm NOSPACE");
-        }
-    }
-
     /// Upkeep, away from the threads that serve and at a lower priority than theirs.
     pub async fn on_the_side<T: Send + 'static>(
         &self,
@@ -168,77 +128,28 @@ impl Core {
         done.map_err(|_| status::stopped())?.map_err(status::read)
     }
 
-    pub async fn put(&self, caller: &Caller, r: pb::PutRequest) -> Result<pb::PutResponse, Status> {
-        check::put(&r)?;
-        match self.propose(caller, Command::Put(r)).await? {
-            Reply::Put(mut response) => {
-                response.header = self.complete(response.header);
-                Ok(response)
-            }
-            _ => Err(status::unexpected_reply()),
-        }
-    }
-
-    pub async fn delete_range(
-        &self,
-        caller: &Caller,
-        r: pb::DeleteRangeRequest,
-    ) -> Result<pb::DeleteRangeResponse, Status> {
-        check::delete_range(&r)?;
-        match self.propose(caller, Command::DeleteRange(r)).await? {
-            Reply::DeleteRange(mut response) => {
-                response.header = self.complete(response.header);
-                Ok(response)
-            }
-            _ => Err(status::unexpected_reply()),
-        }
-    }
-
     pub async fn txn(&self, caller: &Caller, r: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+        if !txn::is_readonly(&r) {
+            return self.writing_txn(caller, r).await;
+        }
         check::txn(&r, self.limits.txn_ops)?;
-        let mut response = if txn::is_readonly(&r) {
-            if !txn::is_serializable(&r) {
-                self.barrier().await?;
-            }
-            let asker = self.identify(caller).await?;
-            self.store.permit_txn(&asker, &r).map_err(status::auth)?;
-            let begun = Instant::now();
-            let (store, slow, is_long) = (self.store.clone(), self.slow.clone(), self.store.is_long_txn(&r));
-            let read = move || {
-                store
-                    .txn_read(&r)
-                    .inspect(|response| slow.tell_txn(begun, &r, response))
-            };
-            let response = runtime::Bulky::new(aside_if(is_long, read).await?.map_err(status::read)?);
-            self.still_allowed(&asker)?;
-            response.into_inner()
-        } else {
-            self.propose_txn(caller, r).await?
+        if !txn::is_serializable(&r) {
+            self.barrier().await?;
+        }
+        let asker = self.identify(caller).await?;
+        self.store.permit_txn(&asker, &r).map_err(status::auth)?;
+        let begun = Instant::now();
+        let (store, slow, is_long) = (self.store.clone(), self.slow.clone(), self.store.is_long_txn(&r));
+        let read = move || {
+            store
+                .txn_read(&r)
+                .inspect(|response| slow.tell_txn(begun, &r, response))
         };
+        let response = runtime::Bulky::new(aside_if(is_long, read).await?.map_err(status::read)?);
+        self.still_allowed(&asker)?;
+        let mut response = response.into_inner();
         response.header = self.complete(response.header);
         Ok(response)
-    }
-
-    async fn propose_txn(&self, caller: &Caller, r: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        if seeded!(GuardBeforeApply) {
-            let guards = pb::TxnRequest {
-                compare: r.compare,
-                ..Default::default()
-            };
-            let succeeded = self.store.txn_read(&guards).map_err(status::read)?.succeeded;
-            let decided = pb::TxnRequest {
-                success: if succeeded { r.success } else { r.failure },
-                ..Default::default()
-            };
-            return match self.propose(caller, Command::Txn(decided)).await? {
-                Reply::Txn(response) => Ok(pb::TxnResponse { succeeded, ..response }),
-                _ => Err(status::unexpected_reply()),
-            };
-        }
-        match self.propose(caller, Command::Txn(r)).await? {
-            Reply::Txn(response) => Ok(response),
-            _ => Err(status::unexpected_reply()),
-        }
     }
 
     pub async fn compact(&self, caller: &Caller, r: pb::CompactionRequest) -> Result<pb::CompactionResponse, Status> {

@@ -3,7 +3,7 @@
 use crate::ask::Nobody;
 use crate::identity::{Beginning, Identity};
 use crate::lease::Lessor;
-use crate::log::Log;
+use crate::log::{Log, Proposal};
 use crate::server::Parts;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -47,6 +47,27 @@ impl DirectLog {
 }
 
 impl DirectLog {
+    fn apply(&self, command: Bytes) -> Result<(u64, Response), RaftError> {
+        let _one_at_a_time = self.applying.lock();
+        let index = self.store.applied_state().index + 1;
+        let entry = LogEntry {
+            index,
+            term: 1,
+            leader: 1,
+            command,
+            membership: None,
+        };
+        let answers = self
+            .store
+            .apply(&[entry])
+            .map_err(|e| RaftError::Fatal(e.to_string()))?;
+        let answer = answers
+            .into_iter()
+            .next()
+            .ok_or_else(|| RaftError::Fatal("no answer".to_owned()))?;
+        Ok((index, answer))
+    }
+
     /// As a member that is cut off.
     pub fn lose_leader(&self) {
         self.leader.send_modify(|state| {
@@ -79,25 +100,8 @@ impl DirectLog {
 
 #[async_trait]
 impl Log for DirectLog {
-    async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError> {
-        let _one_at_a_time = self.applying.lock();
-        let index = self.store.applied_state().index + 1;
-        let entry = LogEntry {
-            index,
-            term: 1,
-            leader: 1,
-            command,
-            membership: None,
-        };
-        let answers = self
-            .store
-            .apply(&[entry])
-            .map_err(|e| RaftError::Fatal(e.to_string()))?;
-        let answer = answers
-            .into_iter()
-            .next()
-            .ok_or_else(|| RaftError::Fatal("no answer".to_owned()))?;
-        Ok((index, answer))
+    fn propose(&self, command: Bytes) -> Proposal {
+        Proposal::finished(self.apply(command))
     }
     async fn read_index(&self) -> Result<u64, RaftError> {
         Ok(self.applied_index())

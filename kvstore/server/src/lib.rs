@@ -66,6 +66,7 @@ mod threads;
 mod trace;
 mod trim;
 mod watch;
+mod writes;
 
 pub use cluster::ids::member_id;
 pub use http::without_secrets;

@@ -9,11 +9,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+/// A command that is on its way through the log.
+pub type Proposal = keelson_raft::Proposal<Response>;
+
 /// What a request needs of consensus.
 #[async_trait]
 pub trait Log: Send + Sync + 'static {
     /// Logs the command, waits until it is durable and applied; its index and its answer.
-    async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError>;
+    fn propose(&self, command: Bytes) -> Proposal;
     /// When it returns, everything that was acknowledged before the call has been applied here.
     async fn read_index(&self) -> Result<u64, RaftError>;
     /// The index that `read_index` waits for, without that wait.
@@ -60,8 +63,8 @@ impl Log for Node<WatchedStore> {
     fn node(&self) -> Option<&Node<WatchedStore>> {
         Some(self)
     }
-    async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError> {
-        Node::propose(self, command).await
+    fn propose(&self, command: Bytes) -> Proposal {
+        Node::propose(self, command)
     }
     async fn read_index(&self) -> Result<u64, RaftError> {
         Node::read_index(self).await

@@ -2,6 +2,7 @@
 
 use super::body::{self, Received};
 use super::keepalive::Keepalive;
+use crate::grpc::direct::{PendingWrite, finish_writes};
 use crate::http::Split;
 use crate::listener::{PeerCertificate, Remote, Secure};
 use bytes::Bytes;
@@ -123,10 +124,20 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Serving<T> {
         {
             return Poll::Ready(Err("the client no longer answers".into()));
         }
+        let mut writes = Vec::new();
+        let outcome = self.begin_calls(&mut writes, cx);
+        if !writes.is_empty() {
+            tokio::spawn(finish_writes(writes));
+        }
+        outcome
+    }
+
+    /// Begins the calls of one turn, and collects those that have submitted a write.
+    fn begin_calls(&mut self, writes: &mut Vec<PendingWrite>, cx: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         let turn = Instant::now();
         for _ in 0..CALLS_PER_TURN_MAX {
             match self.connection.poll_accept(cx) {
-                Poll::Ready(Some(Ok((request, respond)))) => self.begin(request, respond, cx),
+                Poll::Ready(Some(Ok((request, respond)))) => writes.extend(self.begin(request, respond, cx)),
                 Poll::Ready(Some(Err(e))) => return Poll::Ready(Err(e.into())),
                 Poll::Ready(None) => return Poll::Ready(Ok(())),
                 Poll::Pending => return Poll::Pending,
@@ -139,22 +150,33 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Serving<T> {
         Poll::Pending
     }
 
-    fn begin(&self, request: Request<RecvStream>, respond: SendResponse<Bytes>, cx: &mut Context<'_>) {
+    fn begin(
+        &self,
+        request: Request<RecvStream>,
+        respond: SendResponse<Bytes>,
+        cx: &mut Context<'_>,
+    ) -> Option<PendingWrite> {
         let begun = match self.service.direct() {
             Some(direct) => direct.begin(request, respond, &self.client),
             None => Err(Box::new((request, respond))),
         };
         let (request, respond) = match begun {
             Ok(mut answering) => {
-                // Most are answered here and now. A task wakes up by itself: what was registered in vain does no harm.
-                if answering.as_mut().poll(cx).is_pending() {
-                    tokio::spawn(answering);
+                // Most get this far here and now. A task wakes up by itself: what was registered in vain does no harm.
+                if let Poll::Ready(write) = answering.as_mut().poll(cx) {
+                    return write;
                 }
-                return;
+                tokio::spawn(async move {
+                    if let Some(write) = answering.await {
+                        finish_writes(vec![write]).await;
+                    }
+                });
+                return None;
             }
             Err(back) => *back,
         };
         tokio::spawn(route(self.service.clone(), self.client.clone(), request, respond));
+        None
     }
 }
 

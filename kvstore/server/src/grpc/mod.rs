@@ -3,7 +3,7 @@
 mod auth;
 mod cluster;
 mod deadline;
-mod direct;
+pub(crate) mod direct;
 mod election;
 mod health;
 mod kv;

@@ -227,8 +227,7 @@ pub fn tell_slow(path: &str, remote: Option<&Remote>, begun: Instant, stats: Opt
 
 /// One call, counted as handled exactly once, whatever becomes of it.
 pub struct Counted {
-    metrics: Arc<Metrics>,
-    at: usize,
+    tally: Tally,
     pub begun: Instant,
     is_snapshot: bool,
     done: bool,
@@ -240,8 +239,7 @@ impl Counted {
     pub fn begin<B>(metrics: Arc<Metrics>, at: usize, request: &Request<B>) -> Counted {
         let counted = Counted {
             spans: CallSpans::begin(request.uri().path(), request.headers()),
-            metrics,
-            at,
+            tally: Tally { metrics, at },
             begun: Instant::now(),
             is_snapshot: false,
             done: false,
@@ -253,7 +251,7 @@ impl Counted {
     }
 
     fn call(&self) -> Option<&Call> {
-        self.metrics.calls.get(self.at)
+        self.tally.metrics.calls.get(self.tally.at)
     }
 
     fn is_stream(&self) -> bool {
@@ -261,11 +259,8 @@ impl Counted {
     }
 
     /// Where its messages are counted.
-    pub fn tally(&self) -> Tally {
-        Tally {
-            metrics: self.metrics.clone(),
-            at: self.at,
-        }
+    pub fn tally(&self) -> &Tally {
+        &self.tally
     }
 
     pub fn end(&mut self, code: Code) {
@@ -276,7 +271,8 @@ impl Counted {
         let Some(call) = self.call() else { return };
         call.handled(code);
         if code == Code::Ok && self.is_snapshot {
-            self.metrics
+            self.tally
+                .metrics
                 .store
                 .snapshot_seconds
                 .observe_seconds(self.begun.elapsed());
@@ -295,7 +291,7 @@ impl Counted {
         if let Some(code) = code_in(response.headers()) {
             self.end(code);
         }
-        let (metrics, at) = (self.metrics.clone(), self.at);
+        let Tally { metrics, at } = self.tally.clone();
         response.map(|inner| {
             Body::new(Watched {
                 inner: Metered {
@@ -313,6 +309,7 @@ impl Counted {
 }
 
 /// Counts the messages of a call.
+#[derive(Clone)]
 pub struct Tally {
     metrics: Arc<Metrics>,
     at: usize,

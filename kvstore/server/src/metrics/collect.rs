@@ -98,6 +98,9 @@ fn member(core: &Core, page: &mut Page) {
     page.gauge("etcd_server_is_learner", flag(facts::is_learner(core)));
     page.gauge("etcd_server_proposals_committed_total", float(log.committed_index()));
     page.gauge("etcd_server_proposals_applied_total", float(log.applied_index()));
+    let stats = log.stats();
+    page.gauge("etcd_server_proposals_pending", float(stats.proposals_pending as u64));
+    page.counter("etcd_server_proposals_failed_total", stats.proposals_failed);
     page.gauge("etcd_server_quota_backend_bytes", float(core.quota.bytes_max));
     page.family("etcd_network_known_peers", "gauge");
     for member in facts::member_ids(core) {
@@ -169,8 +172,6 @@ fn counted(metrics: &Metrics, page: &mut Page) {
         float(metrics.log.written_bytes.get()),
     );
     let raft = &metrics.raft;
-    page.gauge("etcd_server_proposals_pending", signed(raft.proposals_pending.get()));
-    page.counter("etcd_server_proposals_failed_total", raft.proposals_failed.get());
     page.counter("etcd_server_read_indexes_failed_total", raft.read_indexes_failed.get());
     page.counter("etcd_server_slow_read_indexes_total", raft.read_indexes_slow.get());
     page.counter("etcd_server_slow_apply_total", raft.applies_slow.get());

@@ -1,11 +1,9 @@
 //! The replicated log, counted.
 
 use super::{Metrics, RaftCounts};
-use crate::log::Log;
+use crate::log::{Log, Proposal};
 use async_trait::async_trait;
 use bytes::Bytes;
-use keelson_metrics::InFlight;
-use keelson_mvcc::Response;
 use keelson_raft::{Error as RaftError, LeaderState, Member, Members, Stats};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,13 +31,8 @@ impl Log for MeteredLog {
     fn node(&self) -> Option<&keelson_raft::Node<crate::slow::WatchedStore>> {
         self.log.node()
     }
-    async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError> {
-        let _pending = InFlight::enter(&self.counts().proposals_pending);
-        let outcome = self.log.propose(command).await;
-        if outcome.is_err() {
-            self.counts().proposals_failed.inc();
-        }
-        outcome
+    fn propose(&self, command: Bytes) -> Proposal {
+        self.log.propose(command)
     }
 
     async fn read_index(&self) -> Result<u64, RaftError> {

@@ -59,11 +59,9 @@ pub struct Metrics {
     scraped: Counter,
 }
 
-/// Proposals, reads and leaders.
+/// Reads and leaders.
 #[derive(Default)]
 pub struct RaftCounts {
-    pub proposals_pending: Gauge,
-    pub proposals_failed: Counter,
     pub read_indexes_failed: Counter,
     pub read_indexes_slow: Counter,
     pub applies_slow: Counter,

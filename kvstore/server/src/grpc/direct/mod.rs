@@ -9,6 +9,9 @@ mod large;
 mod message;
 mod records;
 mod streams;
+mod writes;
+
+pub use writes::{PendingWrite, finish_writes};
 
 use crate::threads::{SHORT_BYTES_MAX, aside_if};
 use answer::Answer;
@@ -20,13 +23,16 @@ use crate::Error;
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::front::Client;
+use crate::log::Proposal;
 use crate::slow::CallStats;
 use crate::status;
 use bytes::Bytes;
+use futures::FutureExt;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use head::Head;
 use http::Request;
+use keelson_mvcc::txn;
 use keelson_proto::etcdserverpb as pb;
 use message::framed;
 use prost::Message;
@@ -87,8 +93,14 @@ pub struct Direct {
     templates: answer::Templates,
 }
 
-/// A call on its way. It has to be polled to its end, or dropped.
-pub type Answering = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// A call on its way. It has to be polled to its end, or dropped. A write ends early, with what [`finish_writes`] needs.
+pub type Answering = Pin<Box<dyn Future<Output = Option<PendingWrite>> + Send>>;
+
+/// How far a unary call has come when the member has looked at its request.
+enum Progress {
+    Answered(Answer),
+    Submitted(Proposal),
+}
 
 /// A call that is for the router.
 pub type Back = Box<(Request<RecvStream>, SendResponse<Bytes>)>;
@@ -138,7 +150,7 @@ impl Direct {
             let deadline = timeout.map(|timeout| counted.begun + timeout);
             Ok((deadline, end_of_stream(&self.lost, &admission, deadline)))
         });
-        let call = Call {
+        let mut call = Call {
             direct: self.clone(),
             client: client.clone(),
             caller: head.caller(client.certificate.as_ref()),
@@ -148,26 +160,35 @@ impl Direct {
         };
         let body = request.into_body();
         Ok(match admitted {
-            Err(refused) => Box::pin(async move { call.refuse(refused) }),
-            Ok((_, over)) if method.is_stream() => Box::pin(call.stream(body, over)),
+            Err(refused) => Box::pin(async move {
+                call.refuse(refused);
+                None
+            }),
+            Ok((_, over)) if method.is_stream() => Box::pin(call.stream(body, over).map(|()| None)),
             Ok((deadline, _)) => Box::pin(call.unary(body, deadline)),
         })
     }
 
-    async fn answer(&self, method: Method, caller: &Caller, message: Bytes) -> Result<Answer, Status> {
-        match method {
-            Method::Range => large::answer(self.core.range_in_pieces(caller, decode(message)?).await?).await,
-            Method::Put => framed(self.core.put(caller, decode(message)?).await?)
-                .await
-                .map(Answer::Whole),
-            Method::DeleteRange => framed(self.core.delete_range(caller, decode(message)?).await?)
-                .await
-                .map(Answer::Whole),
-            Method::Txn => framed(self.core.txn(caller, decode(message)?).await?)
-                .await
-                .map(Answer::Whole),
-            Method::Watch | Method::LeaseKeepAlive => Err(status::unknown_method()),
-        }
+    async fn read_or_submit(&self, method: Method, caller: &Caller, message: Bytes) -> Result<Progress, Status> {
+        let core = &self.core;
+        Ok(match method {
+            Method::Range => {
+                let response = core.range_in_pieces(caller, decode(message)?).await?;
+                Progress::Answered(large::answer(response).await?)
+            }
+            Method::Put => Progress::Submitted(core.submit_put(caller, decode(message)?).await?),
+            Method::DeleteRange => Progress::Submitted(core.submit_delete_range(caller, decode(message)?).await?),
+            Method::Txn => {
+                let request = decode(message)?;
+                if txn::is_readonly(&request) {
+                    let response = core.txn(caller, request).await?;
+                    Progress::Answered(Answer::Whole(framed(response).await?))
+                } else {
+                    Progress::Submitted(core.submit_txn(caller, request).await?)
+                }
+            }
+            Method::Watch | Method::LeaseKeepAlive => return Err(status::unknown_method()),
+        })
     }
 }
 
@@ -216,54 +237,51 @@ struct Call {
 }
 
 impl Call {
-    fn refuse(mut self, refused: Status) {
+    fn refuse(&mut self, refused: Status) {
         let code = refused.code();
         // It fails when the client is gone.
         let _ = self.respond.send_response(refused.into_http(), true);
         self.counted.end(code);
     }
 
-    async fn unary(mut self, mut body: RecvStream, deadline: Option<Instant>) {
-        // Without an answer the client is gone, and it is counted so when it is dropped.
-        let answer = match self.work(&mut body, deadline).await {
-            Some(Ok(answer)) => answer,
-            Some(Err(refused)) => return self.refuse(refused),
-            None => return,
+    async fn unary(mut self, mut body: RecvStream, deadline: Option<Instant>) -> Option<PendingWrite> {
+        let mut request = Bytes::new();
+        // If the client is gone, dropping the call counts it as cancelled.
+        let answer = match self.work(&mut body, &mut request, deadline).await? {
+            Ok(Progress::Submitted(proposal)) => {
+                return Some(PendingWrite {
+                    call: self,
+                    request,
+                    proposal,
+                    deadline,
+                });
+            }
+            Ok(Progress::Answered(answer)) => Ok(answer),
+            Err(refused) => Err(refused),
         };
-        let tally = self.counted.tally();
-        match answer::send(answer, &mut self.respond, &self.direct.templates, &tally).await {
-            Ok(()) => self.counted.end(Code::Ok),
-            Err(Some(failed)) => self.counted.end(failed),
-            Err(None) => {}
-        }
+        self.finish(request, answer).await;
+        None
     }
 
-    /// The answer; none when the client goes before it.
-    async fn work(&mut self, body: &mut RecvStream, deadline: Option<Instant>) -> Option<Result<Answer, Status>> {
+    /// Reads the body into `request`, and works on it until the deadline. Returns `None` if the client leaves before that.
+    async fn work(
+        &mut self,
+        body: &mut RecvStream,
+        request: &mut Bytes,
+        deadline: Option<Instant>,
+    ) -> Option<Result<Progress, Status>> {
         let Call {
             direct,
-            client,
             caller,
             method,
             counted,
             respond,
+            ..
         } = self;
-        let begun = counted.begun;
         let mut work = pin!(async {
-            let request = message::read(body, direct.message_bytes_max).await?;
+            *request = message::read(body, direct.message_bytes_max).await?;
             counted.tally().received(request.len());
-            let answer = direct.answer(*method, caller, request.clone()).await;
-            let limit = direct.warning_unary;
-            if !limit.is_zero() && begun.elapsed() > limit {
-                let (path, remote) = (method.path(), client.remote.clone());
-                let is_long = matches!(&answer, Ok(Answer::Whole(whole)) if whole.len() > SHORT_BYTES_MAX);
-                let stats = answer.as_ref().ok().map(|answer| stats(*method, request, answer));
-                Box::pin(aside_if(is_long, move || {
-                    tell_slow(path, Some(&remote), begun, stats.and_then(|of| of()).as_ref())
-                }))
-                .await?;
-            }
-            answer
+            direct.read_or_submit(*method, caller, request.clone()).await
         });
         let mut timer = None;
         poll_fn(|cx| {
@@ -279,5 +297,36 @@ impl Call {
             timer.as_mut().poll(cx).map(|()| Some(Err(deadline::exceeded())))
         })
         .await
+    }
+
+    /// Logs the call if it was slow, and sends its response.
+    async fn finish(&mut self, request: Bytes, answer: Result<Answer, Status>) {
+        let limit = self.direct.warning_unary;
+        if !limit.is_zero() && self.counted.begun.elapsed() > limit {
+            Box::pin(self.log_slow_call(request, answer.as_ref().ok())).await;
+        }
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(refused) => return self.refuse(refused),
+        };
+        match answer::send(answer, &mut self.respond, &self.direct.templates, self.counted.tally()).await {
+            Ok(()) => self.counted.end(Code::Ok),
+            Err(Some(failed)) => self.counted.end(failed),
+            Err(None) => {}
+        }
+    }
+
+    fn log_slow_call(&self, request: Bytes, answer: Option<&Answer>) -> impl Future<Output = ()> + use<> {
+        let path = self.method.path();
+        let remote = self.client.remote.clone();
+        let begun = self.counted.begun;
+        let is_long = matches!(answer, Some(Answer::Whole(whole)) if whole.len() > SHORT_BYTES_MAX);
+        let compute_stats = answer.map(|answer| stats(self.method, request, answer));
+        let log = move || {
+            let stats = compute_stats.and_then(|compute| compute());
+            tell_slow(path, Some(&remote), begun, stats.as_ref());
+        };
+        // It fails only while the member stops.
+        aside_if(is_long, log).map(drop)
     }
 }

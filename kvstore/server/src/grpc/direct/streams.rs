@@ -164,7 +164,7 @@ impl Call {
         };
         let mut answers = Answers {
             stream,
-            tally: self.counted.tally(),
+            tally: self.counted.tally().clone(),
             failed: None,
             collected: Vec::new(),
         };
@@ -194,7 +194,7 @@ impl Call {
             body,
             unread: Bytes::new(),
             bytes_max: self.direct.message_bytes_max,
-            tally: self.counted.tally(),
+            tally: self.counted.tally().clone(),
             kind: PhantomData,
         }
     }
