@@ -1,7 +1,7 @@
 //! The datastore alone, without the rest of Keelson: the same as `keelson kvstore`.
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: keelson_allocator::Allocator = keelson_allocator::Allocator;
 
 fn main() -> std::process::ExitCode {
     let mut args = std::env::args_os();
