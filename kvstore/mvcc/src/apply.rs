@@ -282,12 +282,7 @@ fn check_alarms(writer: &Writer<'_>, command: &Command) -> Result<(), Error> {
 /// Deletes the attached keys in sorted order, at one revision; without keys there is no new revision.
 fn lease_revoke(writer: &mut Writer<'_>, request: &pb::LeaseRevokeRequest) -> Result<pb::LeaseRevokeResponse, Error> {
     let lease = writer.state.leases.get(request.id).ok_or(Error::LeaseNotFound)?;
-    let keys: Vec<_> = lease
-        .keys
-        .iter()
-        .map(|key| bytes::Bytes::copy_from_slice(key))
-        .collect();
-    for key in keys {
+    for key in lease.keys.to_vec() {
         writer.delete_range(&KeyRange::single(key));
     }
 

@@ -116,7 +116,7 @@ impl State {
         state.index = loaded.index;
         for (key, version, lease) in loaded.attached {
             if state.index.get(&key).is_some_and(|e| e.latest() == version) {
-                state.leases.attach(&key, lease);
+                state.leases.attach(&key, None, version.rev, lease);
             }
         }
         Ok((state, trimmed))
@@ -319,7 +319,7 @@ impl Store {
             .upgradable_read()
             .leases
             .get(id)
-            .map(|l| l.keys.iter().map(|key| bytes::Bytes::copy_from_slice(key)).collect())
+            .map(|lease| lease.keys.to_vec())
             .unwrap_or_default()
     }
 

@@ -155,7 +155,8 @@ impl<'a> Writer<'a> {
             let changed = state.index.put(&key, new)?;
             state.note_unpublished(&key);
             if lease != 0 || !seeded!(LeaseKeepsKey) {
-                state.leases.attach(&key, lease);
+                let previous = changed.previous.map(|previous| previous.rev);
+                state.leases.attach(&key, previous, rev, lease);
             }
             Some(changed)
         });
@@ -183,8 +184,9 @@ impl<'a> Writer<'a> {
         let rev = self.next_rev();
         let deleted = self.state.with_upgraded(|state| {
             state.note_unpublished(&key);
-            state.leases.detach(&key);
-            state.index.tombstone(&key, rev)
+            let deleted = state.index.tombstone(&key, rev)?;
+            state.leases.detach(&key, deleted.rev);
+            Some(deleted)
         });
         let Some(deleted) = deleted else { return false };
         self.db.value_cache().mark_replaced(deleted.rev);

@@ -71,8 +71,8 @@ fn lease_keys(auth: &Auth, asker: &Asker, access: Access, lease: Option<&Lease>)
     if auth.permit_admin(asker).is_ok() {
         return Ok(());
     }
-    let mut keys = lease.into_iter().flat_map(|lease| lease.keys.iter());
-    keys.try_for_each(|key| auth.permit_keys(asker, access, key, b""))
+    let Some(lease) = lease else { return Ok(()) };
+    lease.keys.try_for_each(|key| auth.permit_keys(asker, access, key, b""))
 }
 
 /// Whether the asker may change what hangs on the lease. A lease that is not there, or has no keys, is anybody's.

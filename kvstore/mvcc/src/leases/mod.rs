@@ -1,9 +1,11 @@
 //! The leases as the log knows them: their TTL, and which keys hang on each. Time is not here but with the leader.
 
+mod key_set;
+
+use crate::revision::Rev;
 use ahash::AHashMap;
-use bytes::{Buf, BufMut, Bytes};
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use bytes::{Buf, BufMut};
+use key_set::KeySet;
 
 /// Shortest TTL that the log carries, seconds. What a server grants follows its election timeout and is no shorter.
 pub const TTL_MIN_SECONDS: i64 = 1;
@@ -19,13 +21,13 @@ pub enum LeaseChange {
     Revoked { id: i64 },
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Lease {
     /// As granted, seconds.
     pub ttl: i64,
     /// As checkpointed, seconds; 0 when never.
     pub remaining_ttl: i64,
-    pub keys: BTreeSet<Arc<[u8]>>,
+    pub keys: KeySet,
 }
 
 impl Lease {
@@ -40,7 +42,7 @@ impl Lease {
         (value.len() == 16).then(|| Lease {
             ttl: value.get_i64_le(),
             remaining_ttl: value.get_i64_le(),
-            keys: BTreeSet::new(),
+            keys: KeySet::default(),
         })
     }
 }
@@ -48,8 +50,8 @@ impl Lease {
 #[derive(Default)]
 pub struct Leases {
     by_id: AHashMap<i64, Lease>,
-    /// Only keys that hang on a lease.
-    of_key: AHashMap<Arc<[u8]>, i64>,
+    /// The lease of each attached key, found by the revision of the key's newest version, which is shorter than the key.
+    of_newest_version: AHashMap<Rev, i64>,
 }
 
 pub fn meta_key(id: i64) -> Vec<u8> {
@@ -93,30 +95,29 @@ impl Leases {
         self.by_id.iter().map(|(id, lease)| (*id, lease))
     }
 
-    /// Hangs the key on a lease, or on none (0), and takes it off the one it was on.
-    pub fn attach(&mut self, key: &Bytes, id: i64) {
-        if id == 0 && self.of_key.is_empty() {
+    /// Records that the version `rev` of a key is attached to the lease `id`, or with 0 to none. It replaces `previous`.
+    pub fn attach(&mut self, key: &[u8], previous: Option<Rev>, rev: Rev, id: i64) {
+        let previous_id = previous.and_then(|previous| self.of_newest_version.remove(&previous));
+        if id != 0 {
+            self.of_newest_version.insert(rev, id);
+        }
+        if previous_id.unwrap_or(0) == id {
             return;
         }
-        // The key is a slice of its request, which it would keep in memory with the value.
-        let own = (id != 0).then(|| Arc::<[u8]>::from(&key[..]));
-        let before = match &own {
-            Some(own) => self.of_key.insert(own.clone(), id),
-            None => self.of_key.remove(&key[..]),
-        };
-        if let Some(before) = before
-            && before != id
-            && let Some(lease) = self.by_id.get_mut(&before)
-        {
-            lease.keys.remove(&key[..]);
+        if let Some(lease) = previous_id.and_then(|previous_id| self.by_id.get_mut(&previous_id)) {
+            lease.keys.remove(key);
         }
         if let Some(lease) = self.by_id.get_mut(&id) {
-            lease.keys.extend(own);
+            lease.keys.insert(key);
         }
     }
 
-    pub fn detach(&mut self, key: &Bytes) {
-        self.attach(key, 0);
+    /// Records that a key, whose newest version was `deleted`, is gone.
+    pub fn detach(&mut self, key: &[u8], deleted: Rev) {
+        let id = self.of_newest_version.remove(&deleted);
+        if let Some(lease) = id.and_then(|id| self.by_id.get_mut(&id)) {
+            lease.keys.remove(key);
+        }
     }
 }
 
@@ -125,9 +126,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_attached_key_does_not_hold_its_request() {
-        let (mut leases, request) = (Leases::default(), Bytes::from(b"key and value".to_vec()));
-        leases.attach(&request.slice(..3), 7);
-        assert!(request.is_unique() && leases.of_key[&b"key"[..]] == 7);
+    fn a_key_follows_the_lease_of_its_newest_version_and_leaves_nothing_behind() {
+        let mut leases = Leases::default();
+        leases.insert(7, 60);
+        leases.insert(8, 60);
+        let key_counts = |leases: &Leases| [7, 8].map(|id| leases.get(id).unwrap().keys.len());
+        let mut newest = None;
+        for (main, (id, expected)) in (1..).zip([(7, [1, 0]), (7, [1, 0]), (8, [0, 1]), (0, [0, 0]), (7, [1, 0])]) {
+            let rev = Rev::new(main, 0);
+            leases.attach(b"key", newest.replace(rev), rev, id);
+            assert_eq!(key_counts(&leases), expected);
+        }
+        leases.detach(b"key", newest.unwrap());
+        assert_eq!(key_counts(&leases), [0, 0]);
+        assert!(leases.of_newest_version.is_empty());
     }
 }
