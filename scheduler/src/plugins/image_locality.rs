@@ -4,6 +4,7 @@ use crate::framework::{
     Cluster, CycleState, Digest, Feasible, Handle, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo,
 };
 use keelson_upstream::KubernetesVersion;
+use smallvec::SmallVec;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -25,6 +26,9 @@ pub fn build(_: &Args, handle: &Handle) -> Arc<dyn Plugin> {
 /// The size of each of the pod's images, scaled by the share of nodes that have it. Without the scaling, all replicas
 /// would follow the first to its node.
 struct Sizes(Vec<i64>);
+
+/// The positions of the pod's images that some nodes have and others lack. Only these can tell nodes apart.
+struct UnevenImages(SmallVec<[usize; 4]>);
 
 fn has(node: &NodeInfo, image: &str) -> bool {
     node.node
@@ -72,7 +76,26 @@ impl Plugin for ImageLocality {
         Locality::Signature
     }
 
-    fn signature(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo, digest: &mut Digest) {
-        pod.class.images.iter().for_each(|image| has(node, image).hash(digest));
+    fn pre_signature(&self, state: &mut CycleState, pod: &PodInfo, cluster: &Cluster, digest: &mut Digest) {
+        let mut positions = SmallVec::new();
+        for (position, image) in pod.class.images.iter().enumerate() {
+            let node_count = cluster.summary.image(image).map_or(0, |(_, nodes)| nodes as usize);
+            if node_count != 0 && node_count != cluster.len() {
+                positions.push(position);
+            }
+        }
+        positions.hash(digest);
+        if !positions.is_empty() {
+            state.write_transient(UnevenImages(positions));
+        }
+    }
+
+    fn signature(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo, digest: &mut Digest) {
+        let Some(UnevenImages(positions)) = state.read() else {
+            return;
+        };
+        for image in positions.iter().filter_map(|position| pod.class.images.get(*position)) {
+            has(node, image).hash(digest);
+        }
     }
 }
