@@ -372,7 +372,7 @@ async fn pump(
     sender: mpsc::Sender<Result<Vec<WatchItem>, Error>>,
 ) {
     // Each revision is a response. One by one they would not keep up with their writers on a busy runtime.
-    let mut stream = stream.ready_chunks(RESPONSES_PER_BATCH_MAX);
+    let mut stream = keelson_stdx::ready_batches(stream, RESPONSES_PER_BATCH_MAX);
     let end = loop {
         let next = tokio::select! {
             () = sender.closed() => break None,

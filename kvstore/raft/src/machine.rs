@@ -279,7 +279,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut chunks = entries.ready_chunks(APPLY_ENTRIES_MAX);
+        let mut chunks = keelson_stdx::ready_batches(entries, APPLY_ENTRIES_MAX);
         while let Some(chunk) = chunks.next().await {
             let batch = Batch::of(chunk)?;
             let Some(last) = batch.last() else { continue };
