@@ -20,7 +20,7 @@ use triggers::Triggers;
 const NODE_FIELDS: &str = "*,metadata(*,-managedFields),status(*,-images)";
 
 /// Of the kinds that grow with the pods, so many objects stay decoded: 3 KB for a pod, and 15 for a Deployment.
-const DECODED_PODS: usize = 4096;
+const DECODED_PODS: usize = 2048;
 const DECODED_OTHERS: usize = 512;
 
 type ClientFor<'a> = &'a (dyn Fn(&str) -> Client + Send + Sync);
