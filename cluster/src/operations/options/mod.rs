@@ -12,6 +12,7 @@ mod tests;
 use crate::host::containerd::Setup;
 use crate::state::State;
 use crate::state::config::etcd_args::EtcdArgs;
+use crate::state::config::hints;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Result};
 
@@ -68,5 +69,7 @@ pub fn check_restart(layout: &Layout, state: &State) -> Result<()> {
         }
         apiserver::dry_run(layout, options.control_plane.api)
     };
-    check().context(|| "a restart would fail")
+    check()
+        .map_err(|failure| hints::with_source(failure, &state.origins))
+        .context(|| "a restart would fail")
 }

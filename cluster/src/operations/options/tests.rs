@@ -76,6 +76,20 @@ fn an_invalid_file_of_any_api_server_flag_prevents_a_restart() {
 }
 
 #[test]
+fn a_value_that_prevents_a_restart_names_its_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let (layout, mut state) = control_plane_node(directory.path());
+    state.apiserver_args = vec!["max-requests-inflight=many".to_owned()];
+    let origin = crate::state::config::Origin {
+        source: "/etc/keelson/config.yaml".to_owned(),
+        ..Default::default()
+    };
+    state.origins.insert("kube-apiserver-arg".to_owned(), origin);
+    let message = check_restart(&layout, &state).unwrap_err().to_string();
+    assert!(message.contains("is set in /etc/keelson/config.yaml"), "{message}");
+}
+
+#[test]
 fn an_authorization_configuration_without_node_or_rbac_gets_a_warning() {
     let directory = tempfile::tempdir().unwrap();
     let (layout, mut state) = control_plane_node(directory.path());
