@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 const BOUND: Duration = Duration::from_secs(30);
 const ROUNDS: usize = 9;
 
-async fn start(dir: &Path) -> Vec<Server> {
+pub async fn start(dir: &Path) -> Vec<Server> {
     let ports = [(); 3].map(|()| SocketAddr::from(([127, 0, 0, 1], free::port())));
     let url = |addr: &SocketAddr| vec![format!("http://{addr}")];
     let members: BTreeMap<_, _> = ports

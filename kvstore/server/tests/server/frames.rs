@@ -35,7 +35,11 @@ struct Told {
 }
 
 async fn client() -> Client {
-    let (_dir, server) = ours::start().await;
+    let (directory, server) = ours::start().await;
+    connect(directory, server).await
+}
+
+async fn connect(_dir: tempfile::TempDir, server: Server) -> Client {
     let socket = TcpStream::connect(server.client_addr().unwrap()).await.unwrap();
     let (requests, connection) = h2::client::handshake(socket).await.unwrap();
     tokio::spawn(connection);
@@ -195,6 +199,76 @@ async fn a_call_ends_with_its_time() {
     // Time enough is no matter.
     let range = get("k");
     assert_eq!(client.call(RANGE, Some("10S"), vec![framed(&range)]).await.status, 0);
+}
+
+/// Waits until this many proposals of the member wait for the log.
+async fn wait_for_pending_proposals(server: &Server, expected: f64) {
+    let url = ours::url(server);
+    let pending = async || {
+        let page = crate::plain::get(&url, "/metrics").await;
+        crate::metrics::value(&page.body, "etcd_server_proposals_pending")
+    };
+    let wait = async { while pending().await != expected {} };
+    tokio::time::timeout(BOUND, wait).await.unwrap();
+}
+
+#[tokio::test]
+async fn writes_that_arrive_together_are_timed_and_cancelled_one_by_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut servers = crate::auth_cluster::start(directory.path()).await;
+    let mut client = connect(directory, servers.remove(0)).await;
+    let request = framed(&put("key", b"value"));
+    let first_write = async { while client.call(PUT, None, vec![request.clone()]).await.status != 0 {} };
+    tokio::time::timeout(BOUND, first_write).await.unwrap();
+    futures::future::join_all(servers.into_iter().map(Server::shutdown)).await;
+
+    // Without a quorum, a write waits for seven seconds. These four leave in one segment.
+    let mut calls = Vec::new();
+    for timeout in [None, Some("1H"), Some("50m"), None] {
+        let (response, mut body) = client.open(PUT, timeout).await;
+        body.send_data(request.clone(), true).unwrap();
+        calls.push((response, body));
+    }
+    let (brief_response, _) = calls.remove(2);
+    assert_eq!(told(brief_response).await, refused(4, "context deadline exceeded"));
+    wait_for_pending_proposals(&client.server, 3.0).await;
+    calls[1].1.send_reset(h2::Reason::CANCEL);
+    wait_for_pending_proposals(&client.server, 2.0).await;
+}
+
+#[tokio::test]
+async fn each_of_many_writes_in_one_segment_gets_its_own_response() {
+    let mut client = client().await;
+    // Its response is encoded on another thread, while the others are sent.
+    let large_value = vec![b'x'; 1_200_000];
+    let value_of = |number: usize| match number {
+        7 => large_value.clone(),
+        _ => number.to_string().into_bytes(),
+    };
+    for number in 0..300 {
+        let request = put(&format!("key-{number}"), &value_of(number));
+        client.server.kv().put(request).await.unwrap();
+    }
+    let mut responses = Vec::new();
+    for number in 0..300 {
+        let request = pb::PutRequest {
+            prev_kv: true,
+            // No such lease exists, which only apply finds out.
+            lease: i64::from(number % 10 == 0),
+            ..put(&format!("key-{number}"), b"new")
+        };
+        let (response, mut body) = client.open(PUT, None).await;
+        body.send_data(framed(&request), true).unwrap();
+        responses.push(told(response));
+    }
+    for (number, told) in futures::future::join_all(responses).await.into_iter().enumerate() {
+        if number % 10 == 0 {
+            assert_eq!(told, refused(5, "etcdserver: requested lease not found"));
+        } else {
+            let response = pb::PutResponse::decode(told.messages[0].clone()).unwrap();
+            assert!(response.prev_kv.unwrap().value == value_of(number), "{number}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -59,7 +59,7 @@ fn series<'a>(text: &'a str, name: &str) -> Vec<&'a str> {
     series
 }
 
-fn value(text: &str, series: &str) -> f64 {
+pub fn value(text: &str, series: &str) -> f64 {
     let line = text
         .lines()
         .find(|l| l.rsplit_once(' ').is_some_and(|(s, _)| s == series));
