@@ -246,7 +246,7 @@ async fn each_of_many_writes_in_one_segment_gets_its_own_response() {
         _ => number.to_string().into_bytes(),
     };
     for number in 0..300 {
-        let request = put(&format!("key-{number}"), &value_of(number));
+        let request = put(&format!("key-{number}"), value_of(number));
         client.server.kv().put(request).await.unwrap();
     }
     let mut responses = Vec::new();
