@@ -41,7 +41,10 @@ async fn client() -> Client {
 
 async fn connect(_dir: tempfile::TempDir, server: Server) -> Client {
     let socket = TcpStream::connect(server.client_addr().unwrap()).await.unwrap();
-    let (requests, connection) = h2::client::handshake(socket).await.unwrap();
+    let mut builder = h2::client::Builder::new();
+    // With its default window, this client gives up when about 150 small responses are unread.
+    builder.data_frame_budget(1 << 20);
+    let (requests, connection) = builder.handshake(socket).await.unwrap();
     tokio::spawn(connection);
     Client { _dir, server, requests }
 }
