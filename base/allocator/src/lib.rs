@@ -26,9 +26,7 @@ const STEP: usize = 16;
 const CLASSES: usize = 128;
 /// A thread that holds more gives all of them back.
 const FREED_BYTES_MAX: usize = 1 << 20;
-/// The size of the smallest buffers. Blocks between this and [`BUFFER_BYTES`] are futures and objects, which are used whole.
-const SMALL_BUFFER_BYTES: usize = 4096;
-const BUFFER_BYTES: RangeInclusive<usize> = 8192..=512 << 10;
+const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
 
 /// Gives the system's allocator one arena for each processor. Call it before any thread starts.
 ///
@@ -88,7 +86,7 @@ enum Source {
 fn source(size: usize, align: usize) -> Source {
     match size.wrapping_sub(1) / STEP {
         class @ ..CLASSES if align <= STEP => Source::Small(class),
-        _ if size == SMALL_BUFFER_BYTES || BUFFER_BYTES.contains(&size) => Source::System,
+        _ if BUFFER_BYTES.contains(&size) => Source::System,
         _ => Source::Mimalloc,
     }
 }
@@ -224,13 +222,7 @@ mod tests {
 
     #[test]
     fn bytes_survive_every_move_between_sizes_and_threads() {
-        let edges = [
-            STEP,
-            STEP * CLASSES,
-            SMALL_BUFFER_BYTES,
-            *BUFFER_BYTES.start(),
-            *BUFFER_BYTES.end(),
-        ];
+        let edges = [STEP, STEP * CLASSES, *BUFFER_BYTES.start(), *BUFFER_BYTES.end()];
         let sizes = edges.map(|edge| [edge - 1, edge, edge + 1]).concat();
         let pairs = Vec::from_iter(sizes.iter().flat_map(|from| sizes.iter().map(move |to| (*from, *to))));
         let blocks = Vec::from_iter(pairs.iter().zip(1..=u8::MAX).map(|((from, _), byte)| vec![byte; *from]));
