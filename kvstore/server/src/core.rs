@@ -139,7 +139,9 @@ impl Core {
         let asker = self.identify(caller).await?;
         self.store.permit_txn(&asker, &r).map_err(status::auth)?;
         let begun = Instant::now();
-        let (store, slow, is_long) = (self.store.clone(), self.slow.clone(), self.store.is_long_txn(&r));
+        let store = self.store.clone();
+        let slow = self.slow.clone();
+        let is_long = self.store.is_long_txn(&r);
         let read = move || {
             store
                 .txn_read(&r)
