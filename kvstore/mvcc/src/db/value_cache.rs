@@ -7,7 +7,7 @@
 
 use crate::revision::Rev;
 use hashbrown::HashTable;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -17,10 +17,12 @@ const SHARDS: usize = 64;
 const TABLE_BYTES_PER_RECORD: usize = 64;
 /// An eviction passes over at most this many records that were read lately.
 const SECOND_CHANCES_MAX: usize = 16;
-/// The number of replaced records that stay for watchers and for the later pages of lists.
+/// The most replaced records that stay for watchers and for the later pages of lists.
 const REPLACED_RECORDS_MAX: usize = 8192;
 /// A small cache keeps fewer of them: its limit divided by this.
 const LIMIT_BYTES_PER_REPLACED_RECORD: usize = 16 << 10;
+/// The most replaced records that leave a table together. The processor then waits for their memory at the same time.
+const REMOVED_TOGETHER_MAX: usize = 16;
 
 /// The size and the limit of a value cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,6 +55,8 @@ struct Shard {
     bytes: usize,
     limit_bytes: usize,
     evictions: u64,
+    /// Its revisions that were replaced last, oldest first.
+    replaced: VecDeque<Rev>,
 }
 
 /// A shard on a cache line of its own, because readers write to its lock.
@@ -65,8 +69,6 @@ pub struct ValueCache {
     shards: Box<[LockedShard; SHARDS]>,
     limit_bytes: AtomicUsize,
     misses: AtomicUsize,
-    /// The revisions that were replaced last, oldest first.
-    replaced: Mutex<VecDeque<Rev>>,
 }
 
 impl Default for ValueCache {
@@ -75,7 +77,6 @@ impl Default for ValueCache {
             shards: Box::new(std::array::from_fn(|_| LockedShard::default())),
             limit_bytes: AtomicUsize::new(0),
             misses: AtomicUsize::new(0),
-            replaced: Mutex::default(),
         }
     }
 }
@@ -202,27 +203,33 @@ impl ValueCache {
 
     /// Notes that a key has got a later version. The record leaves when some more have been replaced.
     pub fn mark_replaced(&self, rev: Rev) {
-        let kept_max = (self.limit_bytes() / LIMIT_BYTES_PER_REPLACED_RECORD).min(REPLACED_RECORDS_MAX);
-        let mut replaced = self.replaced.lock();
-        replaced.push_back(rev);
-        while replaced.len() > kept_max
-            && let Some(oldest) = replaced.pop_front()
+        let mut shard = self.shard(hash(rev)).write();
+        let kept_max = (shard.limit_bytes / LIMIT_BYTES_PER_REPLACED_RECORD).min(REPLACED_RECORDS_MAX / SHARDS);
+        shard.replaced.push_back(rev);
+        if shard.replaced.len() <= kept_max {
+            return;
+        }
+        let kept = kept_max - (kept_max / 8).min(REMOVED_TOGETHER_MAX);
+        while shard.replaced.len() > kept
+            && let Some(oldest) = shard.replaced.pop_front()
         {
-            self.remove(oldest);
+            shard.remove(oldest);
         }
     }
 
     pub fn remove(&self, rev: Rev) {
-        let hash = hash(rev);
-        let mut shard = self.shard(hash).write();
-        if let Ok(entry) = shard.records.find_entry(hash, |cached| cached.rev() == rev) {
-            let (removed, _) = entry.remove();
-            shard.note_removed(&removed);
-        }
+        self.shard(hash(rev)).write().remove(rev);
     }
 }
 
 impl Shard {
+    fn remove(&mut self, rev: Rev) {
+        if let Ok(entry) = self.records.find_entry(hash(rev), |cached| cached.rev() == rev) {
+            let (removed, _) = entry.remove();
+            self.note_removed(&removed);
+        }
+    }
+
     fn has_room(&self, needed_bytes: usize) -> bool {
         self.bytes + needed_bytes <= self.limit_bytes
     }
