@@ -297,6 +297,9 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         table: Mutex::default(),
     }));
     response.extensions_mut().insert(backlog);
+    if let Some(long_turns) = crate::flow_control::pacing::LongTurns::for_user(&call.user) {
+        response.extensions_mut().insert(long_turns);
+    }
     if let Some(long_first_list) = long_first_list {
         response.extensions_mut().insert(long_first_list);
     }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::Response;
 use http_body::{Body as _, Frame};
 use http_body_util::BodyExt;
+use keelson_api_common::UserInfo;
 use keelson_api_common::limits::STALLED_TIME_MAX;
 use keelson_client::Body;
 use keelson_client::transport::{BoxError, empty};
@@ -25,6 +26,8 @@ use tokio::time::Instant;
 
 /// The bytes of a response that are encoded in one turn.
 const TURN_BYTES: usize = 64 << 10;
+/// The same for a response with [`LongTurns`].
+const LONG_TURN_BYTES: usize = 1 << 20;
 /// The turns that one round grants for each thread of the runtime.
 const TURNS_PER_THREAD: usize = 2;
 
@@ -33,6 +36,20 @@ const TURNS_PER_THREAD: usize = 2;
 /// These are the frames of a long list, or the initial events of a watch.
 #[derive(Clone, Copy)]
 pub struct Backlog(pub usize);
+
+/// An extension of a response, which marks a watch of the scheduler or the controller manager.
+///
+/// No new pod runs before these have their first lists. With ordinary turns they would get next to no time while thousands of
+/// nodes reconnect.
+#[derive(Clone, Copy)]
+pub struct LongTurns;
+
+impl LongTurns {
+    /// Returns the mark if this user's watches get it.
+    pub fn for_user(user: &UserInfo) -> Option<LongTurns> {
+        matches!(&*user.name, "system:kube-scheduler" | "system:kube-controller-manager").then_some(LongTurns)
+    }
+}
 
 /// A queue for turns. Its task ends when the last clone is dropped.
 #[derive(Clone)]
@@ -82,11 +99,16 @@ impl Pacer {
             return response;
         };
         self.backlog_count.fetch_add(1, Ordering::Relaxed);
+        let turn_bytes = match response.extensions().get::<LongTurns>() {
+            Some(_) => LONG_TURN_BYTES,
+            None => TURN_BYTES,
+        };
         response.map(|body| {
             let progress = Arc::new(Mutex::new(Some(BacklogProgress {
                 body,
                 pacer: self.clone(),
                 turn: None,
+                turn_bytes,
                 frames_left: frames,
                 bytes_since_turn: 0,
                 unread_since: Some(Instant::now()),
@@ -104,6 +126,7 @@ struct BacklogProgress {
     pacer: Pacer,
     /// The turn that the response waits for.
     turn: Option<oneshot::Receiver<()>>,
+    turn_bytes: usize,
     frames_left: usize,
     bytes_since_turn: usize,
     /// The time of the last frame, or `None` if the client has asked for the next.
@@ -116,7 +139,7 @@ impl BacklogProgress {
         self.unread_since = None;
         // A single list needs no turns, because it leaves the other threads free.
         let is_alone = self.pacer.backlog_count.load(Ordering::Relaxed) <= 1;
-        if self.bytes_since_turn >= TURN_BYTES && !is_alone {
+        if self.bytes_since_turn >= self.turn_bytes && !is_alone {
             let turn = self.turn.get_or_insert_with(|| self.pacer.request_turn());
             let _ = ready!(Pin::new(turn).poll(context));
             self.turn = None;
@@ -217,6 +240,27 @@ mod tests {
         tokio::time::sleep(STALLED_TIME_MAX * 11 / 10).await;
         assert_eq!(pacer.backlog_count.load(Ordering::Relaxed), 0);
         assert!(list.frame().await.is_some_and(|frame| frame.is_err()));
+    }
+
+    #[tokio::test]
+    async fn only_the_scheduler_and_the_controllers_have_long_turns() {
+        let has_long_turns = |name: &str| {
+            let user = UserInfo {
+                name: name.to_owned(),
+                ..UserInfo::default()
+            };
+            LongTurns::for_user(&user).is_some()
+        };
+        assert!(has_long_turns("system:kube-scheduler") && !has_long_turns("system:node:worker"));
+        let pacer = Pacer::start();
+        let _other_list = long_list(&pacer);
+        let frames = (0..100).map(|_| Ok::<_, BoxError>(Frame::data(Bytes::from(vec![0; TURN_BYTES]))));
+        let mut response = Response::new(StreamBody::new(futures::stream::iter(frames)).boxed());
+        response.extensions_mut().insert(Backlog(100));
+        response.extensions_mut().insert(LongTurns);
+        let mut list = pacer.pace(response, None).into_body();
+        let frames_in_one_turn = std::iter::from_fn(|| list.frame().now_or_never()?).count();
+        assert_eq!(frames_in_one_turn, LONG_TURN_BYTES / TURN_BYTES);
     }
 
     #[tokio::test]

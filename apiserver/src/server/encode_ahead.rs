@@ -13,7 +13,8 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 const FRAMES_PER_CHUNK: usize = 32;
-const CHUNKS_AHEAD: usize = 8;
+/// On a busy runtime the reader runs rarely, and gets no more than this each time.
+const CHUNKS_AHEAD: usize = 32;
 
 /// Returns a body with the same bytes. Another task produces its first `frame_count` frames, a little ahead of the reader.
 pub(super) fn encode_ahead(body: Body, frame_count: usize) -> Body {
