@@ -179,9 +179,27 @@ impl Tokens {
         self.audiences.iter().filter(is_wanted).cloned().collect()
     }
 
+    /// Returns those fields of an object on which a token that is bound to it depends.
     async fn get(&self, plural: &str, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
         let r = keelson_kinds::require("", "v1", plural)?;
-        self.objects.get(r, namespace, name).await
+        let fields = match plural {
+            "pods" => "metadata(uid,deletionTimestamp),spec(serviceAccountName,nodeName)",
+            _ => "metadata(uid,deletionTimestamp)",
+        };
+        self.objects.get_fields(r, namespace, name, fields).await
+    }
+
+    /// Returns the reference to a pod's node. The token does not depend on it, so a cache may answer, as upstream's does.
+    async fn node_reference(&self, name: &str) -> Result<Ref, ApiError> {
+        let nodes = keelson_kinds::require("", "v1", "nodes")?;
+        let uid = match self.objects.known_uid(nodes, name) {
+            Some(uid) => uid.to_string(),
+            None => reference(&self.get("nodes", "", name).await?.unwrap_or_default()).uid,
+        };
+        Ok(Ref {
+            name: name.to_owned(),
+            uid,
+        })
     }
 
     async fn must_get(&self, plural: &str, namespace: &str, name: &str) -> Result<Value, ApiError> {
@@ -317,13 +335,7 @@ impl Tokens {
                 }
                 let node = text(&object["spec"]["nodeName"]);
                 if !node.is_empty() {
-                    claims.node = Some(match self.get("nodes", "", node).await? {
-                        Some(n) => reference(&n),
-                        None => Ref {
-                            name: node.to_owned(),
-                            uid: String::new(),
-                        },
-                    });
+                    claims.node = Some(self.node_reference(node).await?);
                 }
                 claims.pod = Some(bound);
             }

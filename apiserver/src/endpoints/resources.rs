@@ -354,7 +354,7 @@ impl Call<'_> {
                 respond::value(201, &created(), self.wanted.encoding)?
             }
             None => {
-                let made = registry.create(&ask, object).await?;
+                let made = registry.create_decoded(&ask, object, || self.decode(sub, body)).await?;
                 respond::written(201, &self.resource, &made, self.wanted)?
             }
         };

@@ -36,18 +36,55 @@ fn generate(base: &str) -> String {
     format!("{}{}", &base[..end], suffix())
 }
 
+/// The outcome of one attempt to create an object.
+enum Attempt {
+    Created(Written),
+    /// Another object has the name that was generated.
+    NameTaken(ApiError),
+}
+
 impl Registry {
     pub async fn create(&self, ask: &WriteRequest, object: Value) -> Result<Written, ApiError> {
-        self.create_owned(ask, object, false).await
+        if meta::name(&object).is_empty() {
+            return Box::pin(self.create_decoded(ask, object.clone(), || Ok(object.clone()))).await;
+        }
+        self.create_once(ask, object, false).await
     }
 
-    /// `applied`: the object says already who owns its fields.
-    pub(super) async fn create_owned(
+    /// Creates an object that `decode_again` can produce once more, in case its generated name is taken.
+    ///
+    /// That is rare, so no copy of the tree is kept for it.
+    pub(crate) async fn create_decoded(
         &self,
-        ask: &WriteRequest,
+        request: &WriteRequest,
         mut object: Value,
+        decode_again: impl Fn() -> Result<Value, ApiError>,
+    ) -> Result<Written, ApiError> {
+        let mut tries = 1;
+        loop {
+            match self.attempt_create(request, object, false).await? {
+                Attempt::Created(written) => return Ok(written),
+                Attempt::NameTaken(error) if tries == GENERATE_TRIES => return Err(error),
+                Attempt::NameTaken(_) => object = decode_again()?,
+            }
+            tries += 1;
+        }
+    }
+
+    /// Creates an object that has a name. `applied` means that it says already who owns its fields.
+    pub(super) async fn create_once(
+        &self,
+        request: &WriteRequest,
+        object: Value,
         applied: bool,
     ) -> Result<Written, ApiError> {
+        match self.attempt_create(request, object, applied).await? {
+            Attempt::Created(written) => Ok(written),
+            Attempt::NameTaken(error) => Err(error),
+        }
+    }
+
+    async fn attempt_create(&self, ask: &WriteRequest, mut object: Value, applied: bool) -> Result<Attempt, ApiError> {
         if ask.resource.custom().is_some_and(|c| c.definition.is_terminating) {
             let r = &ask.resource;
             let mut e = ApiError::method_not_allowed(&r.group, &r.plural, "create");
@@ -82,18 +119,14 @@ impl Registry {
             "creationTimestamp",
             keelson_machinery::time::format(jiff::Timestamp::now()),
         );
-        if !generated {
-            return self.create_named(&ask, object).await;
-        }
-        for attempt in 1.. {
+        if generated {
             ask.name = generate(meta::generate_name(&object));
             meta::set(&mut object, "name", ask.name.as_str());
-            match self.create_named(&ask, object.clone()).await {
-                Err(e) if e.reason == "AlreadyExists" && attempt < GENERATE_TRIES => {}
-                other => return other,
-            }
         }
-        Err(ApiError::internal("no name could be generated"))
+        match self.create_named(&ask, object).await {
+            Err(error) if generated && error.reason == "AlreadyExists" => Ok(Attempt::NameTaken(error)),
+            outcome => outcome.map(Attempt::Created),
+        }
     }
 
     async fn create_named(&self, ask: &WriteRequest, object: Value) -> Result<Written, ApiError> {

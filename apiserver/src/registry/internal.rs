@@ -93,6 +93,22 @@ impl Objects for Internal {
             .map(|c| c.value))
     }
 
+    async fn get_fields(
+        &self,
+        resource: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+        fields: &'static str,
+    ) -> Result<Option<Value>, ApiError> {
+        let request = Registry::internal(resource, namespace, name);
+        self.registry()?.get_fields(&request, fields).await
+    }
+
+    fn known_uid(&self, resource: &Arc<Kind>, name: &str) -> Option<Arc<str>> {
+        let object = self.0.upgrade()?.known(resource, "", name)?;
+        (!object.is_damaged).then(|| object.meta.uid.clone())
+    }
+
     async fn get_known(
         &self,
         resource: &Arc<Kind>,

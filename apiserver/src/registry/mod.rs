@@ -13,6 +13,7 @@ pub mod delete;
 mod eviction;
 mod internal;
 mod managed_fields;
+mod partial_read;
 mod patch;
 mod pods;
 mod recent;
@@ -125,6 +126,7 @@ pub struct Registry {
     custom: Opaque<CustomCaches>,
     own_writes: recent::OwnWrites,
     decoded: decoded::DecodedObjects,
+    projections: partial_read::ParsedProjections,
     pub(crate) allocators: Allocators,
     /// For tasks that outlive a request.
     pub(crate) this: Weak<Registry>,
@@ -180,6 +182,7 @@ impl Registry {
             custom: Opaque::new(CustomCaches::new(retention)),
             own_writes: Default::default(),
             decoded: Default::default(),
+            projections: Default::default(),
             allocators,
             metrics,
             admission: OnceLock::new(),

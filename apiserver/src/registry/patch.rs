@@ -117,14 +117,14 @@ impl Registry {
         }
         let mut cached = self.cached(ask);
         for _ in 0..RACE_RETRIES_MAX {
-            let current = match self.current_or(ask, cached.take()).await? {
+            let mut current = match self.current_or(ask, cached.take()).await? {
                 Some(current) => current,
                 None if patch.is_apply() && ask.subresource.is_empty() => {
                     return self.apply_new(ask, patch, &check).await;
                 }
                 None => return Err(ask.not_found()),
             };
-            let outcome = self.patch_once(ask, &current, patch, &check).await;
+            let outcome = self.patch_once(ask, &mut current, patch, &check).await;
             match self.confirm(ask, &current, outcome).await? {
                 Some(object) => return Ok(Updated { object, created: false }),
                 None if names_version(&patch.tree) && !current.is_cached => break,
@@ -155,7 +155,7 @@ impl Registry {
     async fn patch_once(
         &self,
         ask: &WriteRequest,
-        current: &Current,
+        current: &mut Current,
         patch: &Patch,
         check: &impl Fn(&mut Value) -> Result<(), String>,
     ) -> Result<Option<Written>, ApiError> {
@@ -223,7 +223,7 @@ impl Registry {
         required_revision(&object)?;
         check_name(ask, &object)?;
         meta::unset(&mut object, "resourceVersion");
-        let object = self.create_owned(ask, object, true).await?;
+        let object = self.create_once(ask, object, true).await?;
         Ok(Updated { object, created: true })
     }
 }

@@ -112,7 +112,7 @@ impl Registry {
             ..ask.clone()
         };
         for _ in 0..RACE_RETRIES_MAX {
-            let current = self.current(&main).await?.ok_or_else(|| ask.not_found())?;
+            let mut current = self.current(&main).await?.ok_or_else(|| ask.not_found())?;
             let (mut scale, old) = (scale.clone(), scale_to_change(&ask.resource, &current.value)?);
             super::update::check_uid(ask, &scale, meta::uid(&old))?;
             if !owned {
@@ -133,7 +133,7 @@ impl Registry {
             let mut new = current.value.clone();
             set_replicas(&ask.resource, &mut new, replicas)?;
             managed_fields::keep_scale(&ask.resource, &scale, &mut new);
-            if let Some(written) = self.write(&main, &current, new, true).await? {
+            if let Some(written) = self.write(&main, &mut current, new, true).await? {
                 let object = written.into_tree(&ask.resource)?;
                 return scale_of(&ask.resource, &object).map(plain);
             }

@@ -41,7 +41,7 @@ impl Registry {
         stored::set_gvk(kind, &mut current.value);
         let mut object = current.value.clone();
         object["status"] = status.clone();
-        let written = self.write(request, &current, object, false).await?;
+        let written = self.write(request, &mut current, object, false).await?;
         written.map(drop).ok_or_else(|| request.conflict(MODIFIED))
     }
 }

@@ -35,7 +35,7 @@ impl Registry {
         let strategy = ask.resource.strategy();
         let mut cached = self.cached(ask).filter(|kv| wanted == kv.mod_revision.to_string());
         for _ in 0..RACE_RETRIES_MAX {
-            let Some(current) = self.current_or(ask, cached.take()).await? else {
+            let Some(mut current) = self.current_or(ask, cached.take()).await? else {
                 if strategy.allow_create_on_update() && ask.subresource.is_empty() {
                     check_uid(ask, &object, "")?;
                     required_revision(&object)?;
@@ -57,7 +57,7 @@ impl Registry {
             } else if required_revision(&new)? != Some(current.revision) && !seeded!(ResourceVersionIgnored) {
                 return Err(ask.conflict(MODIFIED));
             }
-            let outcome = self.write(ask, &current, new, false).await;
+            let outcome = self.write(ask, &mut current, new, false).await;
             match self.confirm(ask, &current, outcome).await? {
                 Some(object) => return Ok(Updated { object, created: false }),
                 None if current.is_cached && self.stored(ask).await?.is_none() => return Err(ask.not_found()),
@@ -77,22 +77,22 @@ impl Registry {
         resource_version: &str,
         change: impl FnOnce(&mut Value),
     ) -> Result<(), ApiError> {
-        let current = self.current(request).await?.ok_or_else(|| request.not_found())?;
+        let mut current = self.current(request).await?.ok_or_else(|| request.not_found())?;
         if meta::resource_version(&current.value) != resource_version {
             return Err(request.conflict(MODIFIED));
         }
         let mut object = current.value.clone();
         change(&mut object);
-        let written = self.write(request, &current, object, false).await?;
+        let written = self.write(request, &mut current, object, false).await?;
         written.map(drop).ok_or_else(|| request.conflict(MODIFIED))
     }
 
     /// Writes `new` over `current`: prepared, admitted and validated. `None` when the race was lost. `owned`: it says
-    /// already who owns its fields.
+    /// already who owns its fields. Afterwards `current` may lack its tree.
     pub(super) async fn write(
         &self,
         ask: &WriteRequest,
-        current: &Current,
+        current: &mut Current,
         new: Value,
         owned: bool,
     ) -> Result<Option<Written>, ApiError> {
@@ -105,7 +105,7 @@ impl Registry {
     async fn write_reserved(
         &self,
         ask: &WriteRequest,
-        current: &Current,
+        current: &mut Current,
         mut new: Value,
         owned: bool,
         reservation: &mut Reservation,
@@ -158,6 +158,8 @@ impl Registry {
             let gone = self.remove_finished(ask, current, last).await?;
             return Ok(gone.map(Written::Tree));
         }
+        // Hundreds of writes may wait for one sync. Their trees would push each other out of the processor's caches.
+        current.value = Value::Null;
         if ask.dry_run || self.holds(ask, current, &bytes).await? {
             return Written::read(r, bytes.into(), current.revision).await.map(Some);
         }

@@ -7,6 +7,7 @@ use keelson_storage::{Error, Guarded, KeyValue, ListResult, Revision, Storage, V
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
@@ -14,13 +15,14 @@ const MERGE: &str = "application/merge-patch+json";
 const EARLY: &str = "2026-01-02T03:04:05.000000Z";
 const LATE: &str = "2026-01-02T03:04:15.999999Z";
 
-/// A store whose watches report no change of a key that ends with `-unseen`. It notes the keys that are read.
-pub(super) struct Lagging(Arc<dyn Storage>, Mutex<Vec<Vec<u8>>>, Duration);
+/// A store whose watches report no change of a key that ends with `-unseen`. It notes the keys that are read, and
+/// reports as many next keys with `/crowded-` as taken as its last field says.
+pub(super) struct Lagging(Arc<dyn Storage>, Mutex<Vec<Vec<u8>>>, Duration, AtomicUsize);
 
 impl Lagging {
     /// Wraps a store. Its watches report all other changes after the delay.
     pub(super) fn delayed(store: Arc<dyn Storage>, delay: Duration) -> Arc<Lagging> {
-        Arc::new(Lagging(store, Mutex::default(), delay))
+        Arc::new(Lagging(store, Mutex::default(), delay, AtomicUsize::new(0)))
     }
 }
 
@@ -53,6 +55,18 @@ impl Storage for Lagging {
         self.0.list(start, end, limit, at).await
     }
     async fn put(&self, key: &[u8], value: Bytes, expected: Revision, ttl: u64) -> Result<Guarded, Error> {
+        if String::from_utf8_lossy(key).contains("/crowded-")
+            && self
+                .3
+                .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1))
+                .is_ok()
+        {
+            let revision = self.0.current_revision().await?;
+            return Ok(Guarded::Conflict {
+                current: None,
+                revision,
+            });
+        }
         self.0.put(key, value, expected, ttl).await
     }
     async fn put_leased(&self, key: &[u8], value: Bytes, ttl: u64) -> Result<i64, Error> {
@@ -355,4 +369,74 @@ async fn only_the_event_of_a_workers_own_cached_pod_needs_no_read() {
         let was_read = store.1.lock().iter().any(|read| read.ends_with(key.as_bytes()));
         assert_eq!(was_read, is_read, "{name}");
     }
+}
+
+#[tokio::test]
+async fn a_generated_name_that_is_taken_is_tried_eight_times() {
+    let cluster = Cluster::start().await;
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let admin = User(server.transport("admin", &["system:masters"]));
+    let object = json!({"metadata": {"generateName": "crowded-"}, "data": {"a": "1"}, "unknown": 1});
+
+    store.3.store(7, Relaxed);
+    let response = admin.post(CONFIG_MAPS, object.clone()).await;
+    assert_eq!(super::harness::warnings(&response).len(), 1);
+    let created = response.ok();
+    assert_eq!(created["data"], object["data"]);
+    let path = format!("{CONFIG_MAPS}/{}", keelson_machinery::meta::name(&created));
+    assert_eq!(admin.get(&path).await.ok(), created);
+
+    store.3.store(9, Relaxed);
+    admin
+        .post(CONFIG_MAPS, object)
+        .await
+        .assert_refused(409, "already exists");
+    assert_eq!(store.3.load(Relaxed), 1);
+    let named = config_map("crowded-named", json!({}));
+    admin
+        .post(CONFIG_MAPS, named)
+        .await
+        .assert_refused(409, "already exists");
+}
+
+#[tokio::test]
+async fn a_token_takes_its_node_from_the_cache_and_its_pod_from_the_store() {
+    let cluster = Cluster::start().await;
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let admin = User(server.transport("admin", &["system:masters"]));
+    let accounts = "/api/v1/namespaces/default/serviceaccounts";
+    admin.create(accounts, json!({"metadata": {"name": "robot"}})).await;
+    let node = admin
+        .create("/api/v1/nodes", json!({"metadata": {"name": "worker"}}))
+        .await;
+    let mut bound_pod = pod("pod-unseen", json!({}));
+    bound_pod["spec"]["nodeName"] = "worker".into();
+    bound_pod["spec"]["serviceAccountName"] = "robot".into();
+    admin.create(PODS, bound_pod).await;
+    for collection in ["/api/v1/nodes", PODS] {
+        admin.get(collection).await.ok();
+    }
+
+    store.1.lock().clear();
+    let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "pod-unseen"}}});
+    let issued = admin.create(&format!("{accounts}/robot/token"), request).await;
+    assert!(!store.1.lock().iter().any(|key| key.ends_with(b"/worker")));
+    let review = async || {
+        let review = json!({"spec": {"token": issued["status"]["token"]}});
+        admin
+            .create("/apis/authentication.k8s.io/v1/tokenreviews", review)
+            .await["status"]
+            .take()
+    };
+    let status = review().await;
+    assert_eq!(
+        status["user"]["extra"]["authentication.kubernetes.io/node-uid"][0],
+        node["metadata"]["uid"]
+    );
+
+    let at_once = json!({"gracePeriodSeconds": 0});
+    admin.delete_with(&format!("{PODS}/pod-unseen"), at_once).await.ok();
+    assert_ne!(review().await["authenticated"], true);
 }

@@ -7,6 +7,10 @@ use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
+/// The fields of a pod that decide which tokens its node may request.
+const POD_FIELDS: &str =
+    "metadata(uid),spec(nodeName,volumes(*,projected(sources(serviceAccountToken(audience,path)))))";
+
 /// CSI drivers that stand in for volumes that were once built in (upstream: k8s.io/csi-translation-lib).
 const MIGRATED: [(&str, &str); 7] = [
     ("awsElasticBlockStore", "ebs.csi.aws.com"),
@@ -37,7 +41,12 @@ impl Restriction {
         if uid.is_empty() {
             return w.refuse("node requested token with a pod binding without a uid");
         }
-        let Some(pod) = core_object(&self.objects, "pods", w.request.namespace, name).await? else {
+        let pods = keelson_kinds::require("", "v1", "pods")?;
+        let Some(pod) = self
+            .objects
+            .get_fields(pods, w.request.namespace, name, POD_FIELDS)
+            .await?
+        else {
             return Err(ApiError::not_found("", "pods", name));
         };
         if meta::uid(&pod) != uid {

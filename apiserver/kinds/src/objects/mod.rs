@@ -31,6 +31,21 @@ pub type Labels = std::collections::BTreeMap<&'static str, String>;
 pub trait Objects: Send + Sync + 'static {
     /// The object as last committed (a linearizable read, or a cache known to be as fresh).
     async fn get(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError>;
+    /// Returns at least these fields of the object as last committed. `fields` is the text of a projection, such as
+    /// `metadata(uid),spec(nodeName)`.
+    async fn get_fields(
+        &self,
+        resource: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+        _fields: &'static str,
+    ) -> Result<Option<Value>, ApiError> {
+        self.get(resource, namespace, name).await
+    }
+    /// Returns the uid that a cache has for a cluster-scoped object. `None` proves nothing.
+    fn known_uid(&self, _resource: &Arc<Kind>, _name: &str) -> Option<Arc<str>> {
+        None
+    }
     /// The object as it was a moment ago. That it is absent or being deleted is never outdated.
     async fn get_known(
         &self,
