@@ -15,6 +15,10 @@ host_triple() {
   (cd "$KEELSON_ROOT" && as_build_user rustc --print host-tuple)
 }
 
+llvm_major_version() {
+  (cd "$KEELSON_ROOT" && as_build_user rustc --version --verbose | sed -nE 's/^LLVM version: ([0-9]+).*/\1/p')
+}
+
 # Sets LLVM_PROFDATA to the program that merges profiles. It must come from the same major version of LLVM as the compiler.
 need_llvm_profdata() {
   local libraries major_version
@@ -22,10 +26,20 @@ need_llvm_profdata() {
   libraries=$(cd "$KEELSON_ROOT" && as_build_user rustc --print target-libdir)
   LLVM_PROFDATA=$libraries/../bin/llvm-profdata
   [ ! -x "$LLVM_PROFDATA" ] || return 0
-  major_version=$(cd "$KEELSON_ROOT" && as_build_user rustc --version --verbose | sed -nE 's/^LLVM version: ([0-9]+).*/\1/p')
+  major_version=$(llvm_major_version)
   LLVM_PROFDATA=llvm-profdata-$major_version
   command -v "$LLVM_PROFDATA" >/dev/null || (packages "llvm-$major_version") ||
     die "llvm-profdata $major_version is needed: run \`rustup component add llvm-tools\`, or set LLVM_PROFDATA"
+}
+
+# run_training BINARY COUNTS_DIRECTORY: empties the directory, and runs an instrumented binary that writes its counts there.
+run_training() {
+  packages curl jq
+  run_cargo build --release --locked -p keelson-bench-kv -p keelson-bench-apiserver -p keelson-bench-scale ||
+    die "the load did not compile"
+  rm -rf "$2"
+  as_build_user mkdir "$2"
+  as_build_user "$KEELSON_ROOT/bench/training/run" "$1" "$KEELSON_TARGET/release" "$2" || die "the training failed"
 }
 
 # Builds a keelson that counts what it executes, and sets KEELSON_BINARY to its path.
@@ -40,14 +54,10 @@ build_instrumented_binary() {
 need_execution_profile() {
   local counts
   [ -z "${KEELSON_PROFILE:-}" ] || return 0
-  packages curl jq
   need_llvm_profdata
   build_instrumented_binary
-  run_cargo build --release --locked -p keelson-bench-kv -p keelson-bench-apiserver || die "the load did not compile"
   counts=$KEELSON_TARGET/published-counts
-  rm -rf "$counts"
-  as_build_user mkdir "$counts"
-  as_build_user "$KEELSON_ROOT/bench/training/run" "$KEELSON_BINARY" "$KEELSON_TARGET/release" "$counts" || die "the training failed"
+  run_training "$KEELSON_BINARY" "$counts"
   KEELSON_PROFILE=$KEELSON_TARGET/keelson.profdata
   # A sparse profile leaves out the functions that never ran. The compiler would take them for rare, and make them slower.
   as_build_user "$LLVM_PROFDATA" merge --sparse --output "$KEELSON_PROFILE" "$counts" || die "the profile could not be merged"

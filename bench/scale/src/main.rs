@@ -19,6 +19,9 @@ struct Args {
     /// Our program
     #[arg(long)]
     keelson: Option<PathBuf>,
+    /// Runs our components as separate processes, without privileges, and ends them by SIGTERM instead of SIGKILL
+    #[arg(long, requires = "keelson")]
+    training: bool,
     /// The stock programs
     #[arg(long, num_args = 4, value_names = ["ETCD", "APISERVER", "MANAGER", "SCHEDULER"])]
     stock: Vec<PathBuf>,
@@ -42,6 +45,7 @@ fn run(args: &Args) -> Result<()> {
     for (side, is_ours) in SIDES.into_iter().zip([true, false]) {
         let dir = tempfile::tempdir()?;
         let master = match (&args.keelson, &args.stock[..]) {
+            (Some(keelson), _) if is_ours && args.training => Master::for_training(keelson, dir.path())?,
             (Some(keelson), _) if is_ours => Master::up(keelson, &args.options, dir.path())?,
             (_, [etcd, apiserver, manager, scheduler]) if !is_ours && nodes <= args.stock_nodes_max => {
                 let server = Programs::Stock {

@@ -62,6 +62,18 @@ pub struct Master {
     pub(crate) side: Option<Side>,
     pub(crate) server: Server,
     dir: PathBuf,
+    /// Whether its processes end by SIGTERM. An instrumented program writes its counts only then.
+    stops_in_order: bool,
+}
+
+impl Drop for Master {
+    fn drop(&mut self) {
+        if self.stops_in_order
+            && let Err(error) = self.stop_children().and(self.side.take().map_or(Ok(()), Side::stop))
+        {
+            keelson_print::eprintln!("error: {error}");
+        }
+    }
 }
 
 impl Master {
@@ -90,6 +102,7 @@ impl Master {
                     side: None,
                     server,
                     dir: dir.to_owned(),
+                    stops_in_order: false,
                 });
             }
         }
@@ -122,13 +135,37 @@ impl Master {
             server: Server::new(side.target.address, dir)?,
             side: Some(side),
             dir: dir.to_owned(),
+            stops_in_order: false,
         })
+    }
+
+    /// Starts our three components as [`Master::apart`] does, for the training of the published build.
+    pub fn for_training(keelson: &Path, dir: &Path) -> Result<Master> {
+        let command = |name: &str| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()];
+        let server = Programs::Ours(keelson.to_owned());
+        let mut master = Master::apart(
+            &server,
+            command("kube-controller-manager"),
+            command("kube-scheduler"),
+            dir,
+        )?;
+        master.stops_in_order = true;
+        Ok(master)
+    }
+
+    fn stop_children(&mut self) -> std::io::Result<()> {
+        process::stop(std::mem::take(&mut self.children.0))
     }
 
     /// Kills it and starts it again. An etcd goes on.
     pub(crate) fn crash(&mut self) -> Result<()> {
-        self.children = Children::default();
-        self.side.as_mut().map(Side::crash).transpose()?;
+        if self.stops_in_order {
+            self.stop_children()?;
+            self.side.as_mut().map(Side::restart).transpose()?;
+        } else {
+            self.children = Children::default();
+            self.side.as_mut().map(Side::crash).transpose()?;
+        }
         self.children = Children::start(&self.commands, &self.dir)?;
         Ok(())
     }
@@ -146,6 +183,15 @@ impl Master {
             .iter()
             .map(Child::id)
             .chain(self.side.iter().flat_map(Side::pids))
+    }
+
+    /// Returns whether our datastore is reading all its files, as it does once after each start.
+    pub(crate) fn is_scrubbing(&self) -> bool {
+        let threads = self
+            .pids()
+            .flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task")));
+        let mut threads = threads.flatten().flatten();
+        threads.any(|thread| std::fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"scrub\n"))
     }
 
     pub(crate) fn usage(&self) -> Result<Usage> {

@@ -43,6 +43,8 @@ impl Run<'_> {
     }
 
     pub(super) async fn hold(&self) -> Result<()> {
+        until(|| !self.master.is_scrubbing()).await;
+        self.take_calls_p99();
         let (renewals, usage, seconds) = (
             self.fleet.renewals.load(Relaxed),
             self.master.usage()?,
