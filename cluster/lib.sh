@@ -16,6 +16,8 @@ KEELSON_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 . "$KEELSON_ROOT/cluster/scripts/phases.sh"
 # shellcheck source=cluster/scripts/published.sh
 . "$KEELSON_ROOT/cluster/scripts/published.sh"
+# shellcheck source=cluster/scripts/code_layout.sh
+. "$KEELSON_ROOT/cluster/scripts/code_layout.sh"
 
 # The directory of what is downloaded or built once, for every clone and profile.
 export KEELSON_CACHE=${KEELSON_CACHE:-${XDG_CACHE_HOME:-$build_user_home/.cache}/keelson}

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Builds a release for this machine's architecture, and prints its directory: the Debian package, a tarball, the
-# dependencies with their licences, install.sh, the files of static.sh, the build's profile and SHA256SUMS.
+# dependencies with their licences, install.sh, the files of static.sh, the build's profiles and SHA256SUMS.
 # Usage: cluster/release.sh [DIR]
 # KEELSON_BINARY and KEELSON_TARGET are as for package.sh. KEELSON_GZIP_LEVEL is 9 unless it is set.
-# KEELSON_PROFILE names the profile of an earlier build, which saves the instrumented build and its training.
+# KEELSON_PROFILE and KEELSON_LAYOUT_PROFILE name the profiles of an earlier build, which saves their training.
 # KEELSON_RELEASE_URL is where the directory will be served, which the index for setup-envtest must name.
 set -euo pipefail
 # shellcheck source=/dev/null
@@ -29,7 +29,7 @@ unsigned arc4random(void) {
   return number;
 }
 END
-  need_published_binary libstdc++.a -C "link-arg=$object"
+  need_arranged_binary libstdc++.a -C "link-arg=$object"
 }
 
 check_portability() {
@@ -97,5 +97,6 @@ tar -C "$work/tree/usr" --sort=name --mtime="@$source_time" -c bin share |
 install -m 0755 "$KEELSON_ROOT/cluster/install.sh" "$out"
 "$KEELSON_ROOT/cluster/static.sh" "$out" "${KEELSON_RELEASE_URL:-http://localhost:8000}"
 [ -z "${KEELSON_PROFILE:-}" ] || gzip -n <"$KEELSON_PROFILE" >"$out/keelson_${version}_$arch.profdata.gz"
+[ -z "${KEELSON_LAYOUT_PROFILE:-}" ] || gzip -n <"$KEELSON_LAYOUT_PROFILE" >"$out/keelson_${version}_$arch.fdata.gz"
 (cd "$out" && sha256sum keelson*"_${version}_"* envtest-releases-* licenses-* install.sh >SHA256SUMS)
 echo "$out" >&3
