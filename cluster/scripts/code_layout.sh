@@ -36,8 +36,9 @@ arrange_code() {
   need_layout_profile "$1"
   [ -f "$KEELSON_LAYOUT_PROFILE" ] || die "KEELSON_LAYOUT_PROFILE names $KEELSON_LAYOUT_PROFILE, which is no file"
   as_build_user mkdir -p "$directory"
+  # The entry points of ring's hand-written assembly stay as they are: BOLT cannot tell where some of them end.
   as_build_user "$LLVM_BOLT_DIRECTORY/llvm-bolt" "$1" -o "$directory/keelson-with-symbols" --data "$KEELSON_LAYOUT_PROFILE" \
-    --reorder-blocks=ext-tsp --reorder-functions=cdsort --split-functions --split-all-cold --split-eh ||
+    --reorder-blocks=ext-tsp --reorder-functions=cdsort --split-functions --split-all-cold --split-eh --skip-funcs='ring_core_.*' ||
     die "BOLT could not arrange the binary"
   KEELSON_BINARY=$directory/keelson
   as_build_user "$LLVM_BOLT_DIRECTORY/llvm-strip" "$directory/keelson-with-symbols" -o "$KEELSON_BINARY" ||
