@@ -20,7 +20,10 @@ arch=$(dpkg --print-architecture)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/tree
-install -D -m 0755 -s "$KEELSON_BINARY" "$tree/usr/bin/keelson"
+install -D -m 0755 "$KEELSON_BINARY" "$tree/usr/bin/keelson"
+# A release's binary has no symbols left, and GNU strip would damage the code that BOLT has arranged.
+[[ $(readelf --section-headers "$KEELSON_BINARY") != *.symtab* ]] || strip "$tree/usr/bin/keelson"
+"$tree/usr/bin/keelson" --version >/dev/null || die "the binary in the package does not run"
 
 install -d "$tree/lib/systemd/system" "$tree/usr/share/man/man1" "$tree/usr/share/doc/keelson"
 "$KEELSON_BINARY" systemd-unit --program /usr/bin/keelson >"$tree/lib/systemd/system/keelson.service"
