@@ -139,16 +139,16 @@ impl Master {
         })
     }
 
-    /// Starts our three components as [`Master::apart`] does, for the training of the published build.
+    /// Starts our three components as [`Master::apart`] does.
+    pub fn ours_apart(keelson: &Path, dir: &Path) -> Result<Master> {
+        let [manager, scheduler] = ["kube-controller-manager", "kube-scheduler"]
+            .map(|name| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()]);
+        Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, dir)
+    }
+
+    /// Starts the same for the training of the published build, which must end them by SIGTERM.
     pub fn for_training(keelson: &Path, dir: &Path) -> Result<Master> {
-        let command = |name: &str| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()];
-        let server = Programs::Ours(keelson.to_owned());
-        let mut master = Master::apart(
-            &server,
-            command("kube-controller-manager"),
-            command("kube-scheduler"),
-            dir,
-        )?;
+        let mut master = Master::ours_apart(keelson, dir)?;
         master.stops_in_order = true;
         Ok(master)
     }

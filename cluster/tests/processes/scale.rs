@@ -1,15 +1,12 @@
 //! The counts of `bench/scale` that decide how large a cluster can be. None of them is a time.
 
-use keelson_bench_scale::master::{Master, NEWEST_VERSION_FLAG, Programs};
+use keelson_bench_scale::master::Master;
 use keelson_bench_scale::phases::{self, Options, Phase};
 use keelson_bench_scale::report::Figures;
 use std::path::Path;
 
 fn start_control_plane(directory: &Path) -> Master {
-    let keelson = env!("CARGO_BIN_EXE_keelson");
-    let [manager, scheduler] = ["kube-controller-manager", "kube-scheduler"]
-        .map(|name| vec![keelson.into(), name.into(), NEWEST_VERSION_FLAG.into()]);
-    Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, directory).unwrap()
+    Master::ours_apart(env!("CARGO_BIN_EXE_keelson").as_ref(), directory).unwrap()
 }
 
 #[test]
