@@ -59,6 +59,20 @@ impl Feed {
         })
     }
 
+    /// Makes sure that the graph knows what the pods of a node refer to.
+    ///
+    /// Decoding all pods of a large cluster takes seconds, in which no watcher would get any pod. So a list of pods is
+    /// decoded node by node, when each node first needs it.
+    pub fn decode_pods_of(&self, node: &str) {
+        if !self.graph.read().has_undecoded_pods(node) {
+            return;
+        }
+        let mut graph = self.graph.write();
+        for object in graph.take_undecoded_pods(node) {
+            self.pod(&mut graph, &object);
+        }
+    }
+
     /// `None` for a damaged object, which gives nobody anything.
     fn decode(&self, object: &Object) -> Option<Value> {
         object
@@ -127,9 +141,14 @@ impl Feed {
 
 impl Follower for Feed {
     fn reset(&self, objects: &mut dyn Iterator<Item = &Arc<Object>>) {
-        // It takes seconds in a large cluster, and every request of a node reads the graph.
+        // It takes long in a large cluster, and every request of a node reads the graph.
         let mut new = Graph::default();
-        objects.for_each(|o| self.apply(&mut new, o));
+        for object in objects {
+            match self.part {
+                Part::Pods => new.add_undecoded_pod(object),
+                _ => self.apply(&mut new, object),
+            }
+        }
         let mut graph = self.graph.write();
         match self.part {
             Part::Pods => graph.swap_pods(&mut new),

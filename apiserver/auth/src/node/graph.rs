@@ -1,8 +1,9 @@
 //! What leads from an object to a node: pods that run there, and volumes that those pods claim
 //! (upstream: plugin/pkg/auth/authorizer/node/graph.go). No clock, no I/O.
 //!
-//! Invariant: `readers` counts, for each object and node, exactly the pods in `pods` that refer to it and run there.
+//! Invariant: `readers` counts, for each object and node, exactly the decoded pods in `pods` that refer to it and run there.
 use super::references::{self, Kind};
+use keelson_kinds::stored::Object;
 use keelson_machinery::tree::text;
 use keelson_stdx::Interner;
 use serde_json::Value;
@@ -19,6 +20,8 @@ struct Pod {
     /// A keyed hash of what decides its references: while it is the same, they are.
     mark: u64,
     references: Arc<Vec<(Kind, String)>>,
+    /// The pod as it is stored, for as long as its references have not been decoded.
+    undecoded: Option<Arc<Object>>,
 }
 
 #[derive(Debug, Default)]
@@ -30,7 +33,9 @@ struct Volume {
 #[derive(Debug, Default)]
 pub struct Graph {
     /// By [`path`].
-    pods: HashMap<Box<str>, Pod>,
+    pods: HashMap<Arc<str>, Pod>,
+    /// The paths of the pods that were added undecoded, by node. Some of them may have been replaced or removed since.
+    undecoded_paths_by_node: HashMap<Arc<str>, Vec<Arc<str>>>,
     references: Interner<Vec<(Kind, String)>>,
     readers: HashMap<(Kind, Key), HashMap<Arc<str>, usize>>,
     volumes: HashMap<String, Volume>,
@@ -46,16 +51,16 @@ pub fn key(object: &Value) -> Key {
     (of("namespace"), of("name"))
 }
 
-fn path((namespace, name): &Key) -> Box<str> {
-    [namespace, "/", name].concat().into()
+fn path((namespace, name): &Key) -> String {
+    [namespace, "/", name].concat()
 }
 
 impl Graph {
     /// Whether the pod is known with this mark, so that it need not be read.
     pub fn knows_pod(&self, key: &Key, mark: &str) -> bool {
         self.pods
-            .get(&path(key))
-            .is_some_and(|p| p.mark == self.pods.hasher().hash_one(mark))
+            .get(&*path(key))
+            .is_some_and(|p| p.undecoded.is_none() && p.mark == self.pods.hasher().hash_one(mark))
     }
 
     /// A pod that has a node. One without is nobody's: [`Graph::remove_pod`].
@@ -78,11 +83,50 @@ impl Graph {
             *self.readers.entry(object).or_default().entry(node.clone()).or_default() += 1;
         }
         let references = self.references.intern(references.into_iter().collect());
-        self.pods.insert(path(&key), Pod { node, mark, references });
+        let pod = Pod {
+            node,
+            mark,
+            references,
+            undecoded: None,
+        };
+        self.pods.insert(path(&key).into(), pod);
+    }
+
+    /// Adds a pod that the graph does not have yet, without decoding it.
+    ///
+    /// It gives its node nothing but the pod itself, until [`Graph::take_undecoded_pods`] has passed it to [`Graph::put_pod`].
+    pub fn add_undecoded_pod(&mut self, object: &Arc<Object>) {
+        let Some(node) = object.indexed.clone().filter(|node| !node.is_empty()) else {
+            return;
+        };
+        let path = Arc::<str>::from([&*object.meta.namespace, "/", &*object.meta.name].concat());
+        let paths = self.undecoded_paths_by_node.entry(node.clone()).or_default();
+        paths.push(path.clone());
+        let pod = Pod {
+            node,
+            mark: 0,
+            references: self.references.intern(Vec::new()),
+            undecoded: Some(object.clone()),
+        };
+        self.pods.insert(path, pod);
+    }
+
+    /// Returns whether [`Graph::take_undecoded_pods`] may find any pod of this node.
+    pub fn has_undecoded_pods(&self, node: &str) -> bool {
+        self.undecoded_paths_by_node.contains_key(node)
+    }
+
+    /// Returns the undecoded pods of a node that are still current.
+    pub fn take_undecoded_pods(&mut self, node: &str) -> Vec<Arc<Object>> {
+        let paths = self.undecoded_paths_by_node.remove(node).unwrap_or_default();
+        paths
+            .iter()
+            .filter_map(|path| self.pods.get_mut(path)?.undecoded.take())
+            .collect()
     }
 
     pub fn remove_pod(&mut self, key: &Key) {
-        let Some(pod) = self.pods.remove(&path(key)) else {
+        let Some(pod) = self.pods.remove(&*path(key)) else {
             return;
         };
         for (kind, name) in pod.references.iter().cloned() {
@@ -104,6 +148,7 @@ impl Graph {
 
     pub fn swap_pods(&mut self, other: &mut Graph) {
         std::mem::swap(&mut self.pods, &mut other.pods);
+        std::mem::swap(&mut self.undecoded_paths_by_node, &mut other.undecoded_paths_by_node);
         std::mem::swap(&mut self.readers, &mut other.readers);
     }
 
@@ -172,7 +217,7 @@ impl Graph {
     }
 
     pub fn runs(&self, node: &str, pod: &Key) -> bool {
-        self.pods.get(&path(pod)).is_some_and(|p| *p.node == *node)
+        self.pods.get(&*path(pod)).is_some_and(|p| *p.node == *node)
     }
 
     pub fn attached(&self, node: &str, attachment: &str) -> bool {

@@ -6,6 +6,8 @@
 //! waited for: [`Node::authorize`].
 mod feed;
 mod graph;
+#[cfg(test)]
+mod listed_pods_tests;
 pub mod references;
 
 use super::Decision;
@@ -38,6 +40,8 @@ pub fn name_of(user: &UserInfo) -> Option<&str> {
 #[derive(Clone, Default)]
 pub struct Node {
     graph: Arc<RwLock<Graph>>,
+    /// The source of the graph's pods.
+    pod_feed: Option<Arc<Feed>>,
     /// They fill the graph.
     caches: Option<Weak<dyn Caches>>,
 }
@@ -65,11 +69,17 @@ impl Node {
     /// Begins to follow the caches. Does not wait for their first load.
     pub fn start(caches: &Arc<dyn Caches>) -> Result<Self, ApiError> {
         let graph = Arc::<RwLock<Graph>>::default();
+        let mut pod_feed = None;
         for part in Part::ALL {
-            caches.follow(part.kind()?, Arc::new(Feed::new(graph.clone(), part)?))?;
+            let feed = Arc::new(Feed::new(graph.clone(), part)?);
+            caches.follow(part.kind()?, feed.clone())?;
+            if part == Part::Pods {
+                pod_feed = Some(feed);
+            }
         }
         Ok(Node {
             graph,
+            pod_feed,
             caches: Some(Arc::downgrade(caches)),
         })
     }
@@ -151,6 +161,9 @@ impl Node {
     fn related(&self, a: &Attributes, node: &str, found: impl Fn(&Graph, &Key) -> bool) -> Opinion {
         unless(!a.name.is_empty(), "No Object name found")?;
         let object = (a.namespace.clone(), a.name.clone());
+        if let Some(feed) = &self.pod_feed {
+            feed.decode_pods_of(node);
+        }
         unless(
             found(&self.graph.read(), &object),
             format!("no relationship found between node '{node}' and this object"),
