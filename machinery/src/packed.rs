@@ -3,9 +3,11 @@
 //! Two pods differ in a few hundred of their 5,000 bytes. A [`Packer`] keeps some objects as a dictionary, and adds
 //! another when many have compressed badly. A dictionary lives as long as a value that needs it.
 
+mod dictionary;
+
 use bytes::Bytes;
+use dictionary::NewestValues;
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use zstd::zstd_safe::{CCtx, CDict, DCtx, DDict, compress_bound};
@@ -17,8 +19,10 @@ const DICTIONARY_BYTES_MAX: usize = 32 << 10;
 const GOOD_RATIO: usize = 6;
 /// The bytes of such values that pay for a new dictionary, which takes up to 60 KB.
 const POOR_BYTES_PER_DICTIONARY: usize = 1 << 20;
-/// Below 1 zstd builds no Huffman tables, which would take most of the time of so small a value.
-const LEVEL: i32 = -1;
+/// The bytes of the values from which a new dictionary's coding tables are computed.
+const EXAMPLE_BYTES_MAX: usize = 64 << 10;
+/// This is the fastest level at which zstd also compresses the bytes that are not in the dictionary, such as those of a UID.
+const LEVEL: i32 = 1;
 
 thread_local! {
     static COMPRESSOR: RefCell<CCtx<'static>> = RefCell::default();
@@ -81,7 +85,10 @@ impl Packed {
 /// Compresses the values of one kind. The first megabyte stays as it is, so a small cluster has no dictionary.
 #[derive(Default)]
 pub struct Packer {
-    samples: VecDeque<Bytes>,
+    /// The values that the dictionary consists of.
+    samples: NewestValues<DICTIONARY_BYTES_MAX>,
+    /// The last values that compressed badly, shortly before a new dictionary is due.
+    examples: NewestValues<EXAMPLE_BYTES_MAX>,
     dictionary: Option<(CDict<'static>, Arc<DDict<'static>>)>,
     poor_bytes: usize,
 }
@@ -98,6 +105,8 @@ impl Packer {
             self.poor_bytes += held;
             if self.poor_bytes >= POOR_BYTES_PER_DICTIONARY {
                 self.learn(value.bytes.clone());
+            } else if self.poor_bytes + EXAMPLE_BYTES_MAX >= POOR_BYTES_PER_DICTIONARY {
+                self.examples.push(value.bytes.clone());
             }
         }
         if let Some(packed) = packed {
@@ -120,11 +129,10 @@ impl Packer {
 
     fn learn(&mut self, sample: Bytes) {
         self.poor_bytes = 0;
-        self.samples.push_back(sample);
-        while self.samples.iter().map(Bytes::len).sum::<usize>() > DICTIONARY_BYTES_MAX {
-            self.samples.pop_front();
-        }
-        let content = self.samples.make_contiguous().concat();
+        self.samples.push(sample);
+        let content = self.samples.concatenated();
+        let examples = std::mem::take(&mut self.examples);
+        let content = dictionary::with_coding_tables(&content, &examples, LEVEL).unwrap_or(content);
         self.dictionary = CDict::try_create(&content, LEVEL).zip(DDict::try_create(&content).map(Arc::new));
     }
 }
@@ -149,5 +157,45 @@ mod tests {
         }
         drop(packer);
         assert!(kept.iter().all(|(original, value)| value.unpack() == original));
+    }
+
+    /// Too few digits differ in one value for zstd to build a table for them. Only the dictionary's table can halve them.
+    #[test]
+    fn hexadecimal_digits_that_differ_between_values_take_less_than_six_bits_each() {
+        const DIGITS: usize = 48;
+        /// A frame's header, and the two references to the dictionary.
+        const OVERHEAD_BYTES: usize = 24;
+        let common = Vec::from_iter((0..64).flat_map(|block| Sha256::digest([block])));
+        let mut packer = Packer::default();
+        let mut held_bytes = 0;
+        for number in 0..1000_u32 {
+            let digest = Sha256::digest(number.to_le_bytes());
+            let digits: String = digest[..DIGITS / 2].iter().map(|byte| format!("{byte:02x}")).collect();
+            let original = Bytes::from([&common[..1000], digits.as_bytes(), &common[1000..]].concat());
+            let mut value = Packed::from(original.clone());
+            packer.pack(&mut value);
+            assert_eq!(value.unpack(), original);
+            held_bytes = value.held_bytes();
+        }
+        assert!(held_bytes < OVERHEAD_BYTES + DIGITS * 6 / 8, "{held_bytes}");
+    }
+
+    #[test]
+    fn values_from_which_no_tables_can_be_computed_are_compressed_too() {
+        let noise = Vec::from_iter(
+            (0..=u16::MAX)
+                .take(1024)
+                .flat_map(|block| Sha256::digest(block.to_le_bytes())),
+        );
+        for original in [noise, vec![0; DICTIONARY_BYTES_MAX], vec![0; *VALUE_BYTES.start()]].map(Bytes::from) {
+            let mut packer = Packer::default();
+            let mut value = Packed::from(Bytes::new());
+            for _ in 0..POOR_BYTES_PER_DICTIONARY / original.len() + 2 {
+                value = original.clone().into();
+                packer.pack(&mut value);
+            }
+            assert!(value.held_bytes() < 100, "{}", value.held_bytes());
+            assert_eq!(value.unpack(), original);
+        }
     }
 }
