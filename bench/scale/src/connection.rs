@@ -13,6 +13,7 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -68,6 +69,7 @@ impl Server {
             open: Arc::default(),
             node: None,
             openings: Default::default(),
+            runtime: None,
         })
     }
 }
@@ -85,6 +87,8 @@ pub struct Connection {
     /// The node that requests impersonate, on a shared connection.
     node: Option<String>,
     pub openings: Arc<keelson_client::openings::Openings>,
+    /// The runtime that serves its socket, if that is not the caller's.
+    runtime: Option<Handle>,
 }
 
 /// A request with a body.
@@ -127,7 +131,23 @@ impl Connection {
         }
     }
 
+    /// Returns a client whose socket is served by `runtime`, and so does not wait for the tasks of the caller's runtime.
+    pub fn served_by(self, runtime: Handle) -> Connection {
+        Connection {
+            runtime: Some(runtime),
+            ..self
+        }
+    }
+
     async fn connect(&self) -> Result<Open> {
+        let Some(runtime) = &self.runtime else {
+            return self.connect_on_current_runtime().await;
+        };
+        let client = self.clone();
+        AbortOnDropHandle::new(runtime.spawn(async move { client.connect_on_current_runtime().await })).await?
+    }
+
+    async fn connect_on_current_runtime(&self) -> Result<Open> {
         let socket = tokio::net::TcpStream::connect(self.address).await?;
         socket.set_nodelay(true)?;
         let stream = tokio_rustls::TlsConnector::from(self.tls.clone())

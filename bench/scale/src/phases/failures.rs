@@ -51,14 +51,13 @@ impl Run<'_> {
             self.options.hold as f64,
         );
         tokio::time::sleep(Duration::from_secs(self.options.hold)).await;
-        self.figures.put(
-            "hold: renewals a second",
-            (self.fleet.renewals.load(Relaxed) - renewals) as f64 / seconds.max(1.0),
-        );
-        self.figures.put(
-            "hold: cores",
-            self.master.usage()?.since(usage).cpu_seconds / seconds.max(1.0),
-        );
+        let renewal_count = (self.fleet.renewals.load(Relaxed) - renewals) as f64;
+        let cpu_seconds = self.master.usage()?.since(usage).cpu_seconds;
+        self.figures
+            .put("hold: renewals a second", renewal_count / seconds.max(1.0));
+        self.figures.put("hold: cores", cpu_seconds / seconds.max(1.0));
+        self.figures
+            .put("hold: CPU a renewal, µs", cpu_seconds * 1e6 / renewal_count.max(1.0));
         self.figures.put("hold: calls p99, s", self.take_calls_p99());
         self.time_deployment("hold").await;
         self.put_memory("hold: memory, MB")

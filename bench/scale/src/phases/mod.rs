@@ -119,8 +119,15 @@ pub fn run(master: Master, options: &Options, figures: &Figures) -> Result<()> {
         has_plain_watches: options.plain_watches,
         ..Fleet::default()
     };
+    // After a restart, the thread of the hollow nodes is busy for seconds. A real administrator would not wait for that.
+    let administrator_runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("administrator")
+        .enable_all()
+        .build()?;
+    let administrator = master.server.client("bench", "system:masters")?;
     let mut run = Run {
-        admin: master.server.client("bench", "system:masters")?,
+        admin: administrator.served_by(administrator_runtime.handle().clone()),
         master,
         options: options.clone(),
         figures,
