@@ -19,6 +19,9 @@ const DEFINES: [&str; 10] = [
     "ROCKSDB_FALLOCATE_PRESENT",
 ];
 
+/// The optimization level of the files that are not hot, unless all files are optimized fully.
+const COLD_FILES_LEVEL: &str = "g";
+
 /// Returns the folder that holds the archive, and makes both if need be.
 pub fn folder(source: &Path, out_dir: &Path) -> Result<PathBuf, String> {
     let target = std::env::var("TARGET").map_err(|e| format!("TARGET: {e}"))?;
@@ -73,7 +76,7 @@ fn shared(source: &Path, target: &str, config: &cc::Build) -> Option<PathBuf> {
             argument.hash(&mut flags);
         }
     }
-    (pieces::LEFT_OUT, pieces::HOT, include_str!("crc32c.cc")).hash(&mut flags);
+    (pieces::LEFT_OUT, pieces::HOT, COLD_FILES_LEVEL, include_str!("crc32c.cc")).hash(&mut flags);
     let version = source.file_name()?.to_string_lossy().replace("librocksdb-sys-", "");
     let folder = cache
         .join("rocksdb")
@@ -164,7 +167,7 @@ fn compile(config: cc::Build, source: &Path, out_dir: &Path, target: &str) -> Re
     let checksums = checksums(config.clone().opt_level(2), source, out_dir, target);
     let (mut hot, mut cold, mut archive) = (config.clone(), config.clone(), config);
     if optimization() == Optimization::HotFiles {
-        cold.opt_level(1);
+        cold.opt_level_str(COLD_FILES_LEVEL);
     }
     for piece in pieces::write(source, out_dir)? {
         if piece.hot { &mut hot } else { &mut cold }.file(piece.path);

@@ -42,7 +42,7 @@ pub const LEFT_OUT: [&str; 32] = [
 
 /// Beginnings of the names of files whose code runs for each key or block: reads, writes, flushes and compactions. The
 /// others run when a store opens, changes its options or reports figures. They are optimized less, which compiles them in
-/// three fifths of the time.
+/// half the time.
 pub const HOT: [&str; 32] = [
     "cache/",
     "db/arena_wrapped_db_iter",
