@@ -115,14 +115,19 @@ run_console_part() {
 }
 
 # Builds the optimized binary, and checks that it runs and knows its profile.
-run_optimized_part() {
+check_optimized_binary() {
+  need_binary release && "$KEELSON_BINARY" version -o json | jq -e .optimized
+}
+
+# run_command_part PART COMMAND: runs a part that consists of one command, and counts that as one test.
+run_command_part() {
   local result="1 passed; 0 failed"
-  phase "running the part optimized"
-  if ! (need_binary release && "$KEELSON_BINARY" version -o json | jq -e .optimized); then
+  phase "running the part $1"
+  if ! ("$2"); then
     result="0 passed; 1 failed"
     status=1
   fi
-  echo "test result: optimized. $result" | tee "$logs/part-optimized"
+  echo "test result: $1. $result" | tee "$logs/part-$1"
 }
 
 # Runs a set of upstream's end-to-end specs. The part `specs-oldest` has the conformance specs of the oldest version.
@@ -223,7 +228,8 @@ for part in "${parts[@]}"; do
   case $part in
     default) run_default_part ;;
     unprivileged) run_unprivileged_part ;;
-    optimized) run_optimized_part ;;
+    optimized) run_command_part "$part" check_optimized_binary ;;
+    code-layout) run_command_part "$part" cluster/tests/code-layout/run ;;
     console) run_console_part ;;
     datastore-threads) run_datastore_threads_part ;;
     specs-*) run_specs_part "$part" ;;
