@@ -93,5 +93,5 @@ pub use revision::{Rev, Version};
 pub use state_machine::{
     AppliedState, LogEntry, SnapshotChunk, SnapshotReader, SnapshotWriter, StateMachine, StorageError,
 };
-pub use store::{CACHE_BYTES_DEFAULT, FIRST_REVISION, Options, Store};
+pub use store::{CACHE_BYTES_DEFAULT, FIRST_REVISION, Options, ScrubOutcome, Store};
 pub use verify::{Verified, applied_state, verify};

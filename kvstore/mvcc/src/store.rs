@@ -158,6 +158,14 @@ pub struct Store {
     auth_enabled: AtomicBool,
 }
 
+/// What a scrub has learned about the files that it read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScrubOutcome {
+    Intact,
+    /// The files were damaged. A repair may have replaced them already.
+    Damaged,
+}
+
 impl Store {
     /// Opens or creates a store and loads its index.
     pub fn open(options: &Options) -> Result<Arc<Store>, StorageError> {
@@ -257,10 +265,16 @@ impl Store {
         self.db.load_full().reclaim()
     }
 
-    /// Reads every table from the disk, and fails at the first damage. `pace` gets the size of each row, and may sleep
-    /// or end the scrub.
-    pub fn scrub(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> Result<(), StorageError> {
-        self.db.load_full().scrub(pace)
+    /// Reads every table from the disk, up to the first damage. `pace` gets the size of each row, and may sleep or end
+    /// the scrub. An error means that a file could not be read for another reason than damage.
+    pub fn scrub(&self, pace: &mut dyn FnMut(usize) -> ControlFlow<()>) -> Result<ScrubOutcome, StorageError> {
+        let scrubbed = self.db.load_full();
+        let result = scrubbed.scrub(pace);
+        // A repair may have replaced these files meanwhile, and then `Store::damage` no longer explains the error.
+        match scrubbed.damage() {
+            Some(_) => Ok(ScrubOutcome::Damaged),
+            None => result.map(|()| ScrubOutcome::Intact),
+        }
     }
 
     /// Describes the first damage that any operation has met in the present files.

@@ -10,7 +10,7 @@ use crate::scrub_pace::{LoadReading, ScrubPace};
 use crate::status;
 use crate::threads::aside_if;
 use keelson_metrics::{Counter, Gauge};
-use keelson_mvcc::{Command, txn};
+use keelson_mvcc::{Command, ScrubOutcome, txn};
 use keelson_raft::runtime;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -118,17 +118,14 @@ fn scrub(core: &Core, identity: &Identity, data_dir: &Path, stop: &CancellationT
     };
     // A repair begins at once, and may be over before the scrub.
     let repairs_before = core.completed_repairs();
-    let has_found_damage = || core.damage().is_some() || core.completed_repairs() > repairs_before;
-    if let Err(error) = core.store.scrub(&mut pace)
-        && !has_found_damage()
-    {
-        return Err(error.to_string());
-    }
+    let tables = core.store.scrub(&mut pace).map_err(|error| error.to_string())?;
     if let Some(node) = core.log.node() {
         node.scrub_log(&mut pace).map_err(|error| error.to_string())?;
     }
     let is_identity_intact = Identity::read_file(data_dir).is_ok_and(|stored| stored.as_ref() == Some(identity));
-    if has_found_damage() || !is_identity_intact {
+    let has_found_damage =
+        tables == ScrubOutcome::Damaged || core.damage().is_some() || core.completed_repairs() > repairs_before;
+    if has_found_damage || !is_identity_intact {
         core.scrubs.found_damage.inc();
     }
     if !is_identity_intact {

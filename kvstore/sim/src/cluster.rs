@@ -431,6 +431,7 @@ async fn keep_house(executor: Rc<Executor>, id: u64, store: Arc<Store>) {
             store
                 .flush()
                 .and_then(|()| store.scrub(&mut |_| std::ops::ControlFlow::Continue(())))
+                .map(drop)
         } else {
             store
                 .trim_slice()

@@ -11,6 +11,7 @@ mod guarded_put;
 mod listing;
 mod long;
 mod model;
+mod scrub;
 mod snapshot;
 mod value_cache;
 mod write_queue;
