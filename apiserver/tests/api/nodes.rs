@@ -174,3 +174,58 @@ async fn a_kubelet_gets_tokens_for_its_pods_only() {
         ask(account, spec).await.assert_refused(403, why);
     }
 }
+
+/// The server decodes only some fields of the pod for this check, so each way to name an audience has a case.
+#[tokio::test]
+async fn a_kubelet_gets_tokens_for_the_audiences_that_its_pods_volumes_name() {
+    let cluster = Cluster::start().await;
+    let admin = cluster.admin();
+    let kubelet = cluster.node("n1");
+    for (driver, audience) in [("store.example.com", "store"), ("ebs.csi.aws.com", "cloud")] {
+        let driver = json!({"metadata": {"name": driver}, "spec": {"tokenRequests": [{"audience": audience}]}});
+        admin.create("/apis/storage.k8s.io/v1/csidrivers", driver).await;
+    }
+    let volume = json!({"metadata": {"name": "disk"}, "spec": {
+        "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"},
+        "csi": {"driver": "store.example.com", "volumeHandle": "disk"},
+    }});
+    admin.create("/api/v1/persistentvolumes", volume).await;
+    let claim_spec = json!({
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "volumeName": "disk",
+    });
+    for name in ["claim", "ephemeral-data"] {
+        let claim = json!({"metadata": {"name": name}, "spec": claim_spec});
+        admin
+            .create("/api/v1/namespaces/default/persistentvolumeclaims", claim)
+            .await;
+    }
+
+    let projected = json!({"sources": [{"serviceAccountToken": {"audience": "vault", "path": "token"}}]});
+    for (field, source, wanted_audience) in [
+        ("projected", projected, "vault"),
+        ("csi", json!({"driver": "store.example.com"}), "store"),
+        ("persistentVolumeClaim", json!({"claimName": "claim"}), "store"),
+        (
+            "ephemeral",
+            json!({"volumeClaimTemplate": {"spec": claim_spec}}),
+            "store",
+        ),
+        ("awsElasticBlockStore", json!({"volumeID": "disk"}), "cloud"),
+    ] {
+        let name = field.to_lowercase();
+        let mut pod = pod(&name, json!({}));
+        pod["spec"]["nodeName"] = "n1".into();
+        pod["spec"]["volumes"] = json!([{"name": "data", field: source}]);
+        let pod = admin.create(PODS, pod).await;
+        let reference = json!({"apiVersion": "v1", "kind": "Pod", "name": name, "uid": pod["metadata"]["uid"]});
+        for audience in ["vault", "store", "cloud"] {
+            let request = json!({"spec": {"audiences": [audience], "boundObjectRef": reference}});
+            let response = kubelet.post(&format!("{ACCOUNTS}/default/token"), request).await;
+            if audience == wanted_audience {
+                assert_eq!(response.code, 201, "{field}");
+            } else {
+                response.assert_refused(403, "not found in pod spec volume");
+            }
+        }
+    }
+}
