@@ -274,3 +274,40 @@ fn the_cells_of_deleted_workloads_do_not_pile_up() {
         }
     }
 }
+
+#[test]
+fn the_index_follows_an_image_from_no_node_to_all_and_back() {
+    const NODE_COUNT: usize = 4;
+    // The free memory decides against the nodes that get the image first, unless the image counts.
+    let node_with_images = |number: usize, images: &Value| {
+        node(&format!("n{number}"), "")
+            .with("status.allocatable.memory", format!("{}Gi", 8 + number))
+            .with("status.images", images.clone())
+    };
+    let present = json!([{"names": ["big:latest"], "sizeBytes": 900 << 20}]);
+    let absent = json!([]);
+    let nodes = Vec::from_iter((0..NODE_COUNT).map(|number| node_with_images(number, &absent)));
+    let mut live = simulator("", &nodes);
+    let mut index = Index::default();
+    let mut cell_counts = Vec::new();
+    for images in [present, absent] {
+        for number in 0..NODE_COUNT {
+            live.add(&node_with_images(number, &images).to_string()).unwrap();
+            let pod = &live.decode(&pod("replica", "1").to_string()).unwrap();
+            let profile = &live.profile(pod).unwrap();
+            let cluster = &live.cluster;
+            let mut state = CycleState::default();
+            let filters = &profile.pre_filter(&mut state, pod, cluster).unwrap();
+            let search = Search {
+                profile,
+                filters,
+                pod,
+                cluster,
+            };
+            let answer = index.find(&search, &mut state).unwrap();
+            assert!(search.confirms(&mut state, &answer.found), "n{number} has {images}");
+            cell_counts.push(answer.feasible.len());
+        }
+    }
+    assert_eq!(cell_counts, [2, 2, 2, 1, 2, 2, 2, 1]);
+}

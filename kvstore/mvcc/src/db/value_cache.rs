@@ -325,6 +325,23 @@ mod tests {
     }
 
     #[test]
+    fn the_last_replaced_records_stay_and_older_ones_leave() {
+        const REPLACEMENTS: usize = 4 * REPLACED_RECORDS_MAX;
+        let revision = |number: usize| Rev::new(number as i64, 0);
+        for (limit_bytes, kept_max) in [(1 << 30, REPLACED_RECORDS_MAX), (16 << 20, 1024), (1 << 20, 64)] {
+            let cache = cache_of(limit_bytes);
+            for number in 0..REPLACEMENTS {
+                cache.insert(revision(number), b"value");
+                cache.mark_replaced(revision(number));
+                assert!(cache.contains(revision(number)));
+            }
+            let kept = cache.usage().records;
+            assert!((kept_max * 7 / 8..=kept_max).contains(&kept), "{kept} of {kept_max}");
+            assert!(!(0..REPLACEMENTS / 2).any(|number| cache.contains(revision(number))));
+        }
+    }
+
+    #[test]
     fn the_records_of_single_writes_and_of_transactions_fill_all_shards_evenly() {
         for changes_per_revision in [1, 128] {
             let cache = cache_of(64_000 * cached_bytes(0) * 9 / 8);
