@@ -64,9 +64,6 @@ fn rest(cacher: &Cacher, failure: Option<ApiError>) {
     cacher.reached.send_replace(0);
     cacher.snapshots.lock().clear();
     state.fed = false;
-    cacher
-        .is_used_for_admission
-        .store(false, std::sync::atomic::Ordering::SeqCst);
     if let Some(error) = failure {
         tracing::warn!(prefix = cacher.prefix, %error, "convert objects for the watch cache");
         cacher.failure.send_replace(Some(error));

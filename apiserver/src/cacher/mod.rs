@@ -13,7 +13,7 @@ use keelson_machinery::status::ApiError;
 use keelson_storage::too_large;
 use keelson_storage::{Error, KeyValue, Revision, Storage};
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -169,7 +169,8 @@ pub struct Cacher {
     /// Each holds a clone.
     long_lists: Arc<()>,
     follower: OnceLock<Arc<dyn Follower>>,
-    is_used_for_admission: AtomicBool,
+    /// The revision that the cache must have before admission reads it.
+    last_own_write: AtomicU64,
     /// Locked before `state`.
     broadcasts: broadcast::Broadcasts,
     audience: Arc<broadcast::Audience>,
@@ -221,7 +222,7 @@ impl Cacher {
             next_id: AtomicU64::new(1),
             long_lists: Arc::default(),
             follower: OnceLock::new(),
-            is_used_for_admission: AtomicBool::new(false),
+            last_own_write: AtomicU64::new(0),
             broadcasts: Default::default(),
             audience: Default::default(),
             backfill_floor: Default::default(),

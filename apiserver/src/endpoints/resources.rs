@@ -108,15 +108,15 @@ impl Call<'_> {
         response
     }
 
-    /// Lets a write of something from which admission decides apply to the client's next request.
+    /// Lets a write of a webhook or a policy apply to the client's next request.
+    ///
+    /// Admission gets those from their cache's follower, so it cannot wait for them as it does for other objects.
     async fn wait_until_write_takes_effect(&self) {
         let is_write = !matches!(&*self.info.verb, "get" | "list" | "watch");
-        // Nodes write their status all the time, and each wait would cost a read of the datastore.
-        let is_node_status = self.resource.is("", "nodes") && self.info.subresource == "status";
         if is_write
-            && !is_node_status
+            && self.resource.group == keelson_admission::GROUP
             && let Ok(cache) = self.api.registry.cacher(&self.resource)
-            && let Err(error) = cache.wait_until_write_takes_effect().await
+            && let Err(error) = cache.caught_up().await
         {
             // The write itself has succeeded.
             tracing::warn!(kind = ?self.resource, %error, "a change of admission has not taken effect yet");

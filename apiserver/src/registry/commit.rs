@@ -85,7 +85,11 @@ impl Registry {
             .around(write)
             .await;
         let revision = match &outcome {
-            Ok(Guarded::Done(revision)) => Some(*revision).inspect(|revision| self.own_writes.note(&key, *revision)),
+            Ok(Guarded::Done(revision)) => {
+                self.own_writes.note(&key, *revision);
+                self.note_for_admission(ask, *revision);
+                Some(*revision)
+            }
             Err(Error::Interrupted(_)) => return outcome,
             _ => None,
         };

@@ -51,7 +51,7 @@ impl Registry {
     /// Returns the cache of a kind from which admission decides without asking the datastore.
     async fn cache_for_admission(&self, kind: &Arc<Kind>) -> Result<Arc<Cacher>, ApiError> {
         let cache = self.cacher(kind)?;
-        cache.use_for_admission().await?;
+        cache.wait_for_own_writes().await?;
         Ok(cache)
     }
 
@@ -116,7 +116,8 @@ impl Objects for Internal {
         name: &str,
     ) -> Result<Option<Arc<Value>>, ApiError> {
         let registry = self.registry()?;
-        let known = registry.known(resource, namespace, name);
+        let has_own_writes = registry.cacher(resource)?.has_own_writes();
+        let known = registry.known(resource, namespace, name).filter(|_| has_own_writes);
         match known.filter(|object| !object.meta.deletion_timestamp && object.value.len() <= LIGHT_BYTES_MAX) {
             Some(object) => registry.decoded.tree(resource, &object).map(Some),
             None => Ok(self.get(resource, namespace, name).await?.map(Arc::new)),

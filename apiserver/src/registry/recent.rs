@@ -78,6 +78,18 @@ impl Registry {
         cacher.peek(key.as_bytes(), self.own_writes.last(key.as_bytes()))
     }
 
+    /// Makes the next requests to this server be admitted by a revision that a client has written.
+    pub(super) fn note_for_admission(&self, request: &WriteRequest, revision: Revision) {
+        // Nodes write their status all the time, as admission does that of quotas. Most requests would wait for those.
+        let is_node_status = request.subresource == "status" && request.resource.is("", "nodes");
+        if !request.internal
+            && !is_node_status
+            && let Ok(cache) = self.cacher(&request.resource)
+        {
+            cache.note_own_write(revision);
+        }
+    }
+
     /// The stored value, by a linearizable read.
     pub(super) async fn stored(&self, ask: &WriteRequest) -> Result<Option<KeyValue>, ApiError> {
         let (kv, _) = self.storage.get(&ask.key()).await.map_err(storage_error)?;

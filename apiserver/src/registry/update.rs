@@ -161,6 +161,8 @@ impl Registry {
         // Hundreds of writes may wait for one sync. Their trees would push each other out of the processor's caches.
         current.value = Value::Null;
         if ask.dry_run || self.holds(ask, current, &bytes).await? {
+            // The same change may have been written through another server a moment ago.
+            self.note_for_admission(ask, current.revision);
             return Written::read(r, bytes.into(), current.revision).await.map(Some);
         }
         put_bytes(self, ask, bytes, current.base(), reservation).await

@@ -1,7 +1,7 @@
 //! A change of what admission decides from applies to the very next request, however late the watch cache hears of it.
 use super::harness::{Cluster, User};
+use super::lagging_storage::Lagging;
 use super::policies::on_create;
-use super::shortcuts::Lagging;
 use super::*;
 use std::time::Duration;
 
@@ -33,10 +33,71 @@ async fn a_pod_security_label_applies_to_the_next_pod() {
         ("/status", "restricted", 403),
         ("/status", "privileged", 201),
     ] {
-        let labels = json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}});
+        let labels = pod_security_level(level);
         admin.merge(&format!("{NAMESPACES}/default{subresource}"), labels).await;
         assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, code, "{level}");
     }
+}
+
+fn pod_security_level(level: &str) -> Value {
+    json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}})
+}
+
+#[tokio::test]
+async fn a_pod_security_label_applies_to_all_of_the_first_pods() {
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    for collection in [NAMESPACES, ACCOUNTS, CLASSES, "/api/v1/limitranges"] {
+        admin.get(collection).await.ok();
+    }
+    let namespace = format!("{NAMESPACES}/default");
+    admin.merge(&namespace, pod_security_level("baseline")).await;
+    let requests = (0..4).map(|_| admin.post(PODS, pod_on_the_host_network()));
+    for response in futures::future::join_all(requests).await {
+        assert_eq!(response.code, 403);
+    }
+}
+
+#[tokio::test]
+async fn a_stalled_watch_lets_no_pod_pass_an_acknowledged_label() {
+    let stall = async |is_written_elsewhere_first: bool| {
+        let cluster = Cluster::start().await;
+        let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
+        let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+        let admin = User(server.transport("admin", &["system:masters"]));
+        let namespace = format!("{NAMESPACES}/default");
+        admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
+        admin.create(PODS, pod_on_the_host_network()).await;
+
+        let pause = store.pause_watches().await;
+        if is_written_elsewhere_first {
+            cluster.admin().merge(&namespace, pod_security_level("baseline")).await;
+        }
+        admin.merge(&namespace, pod_security_level("baseline")).await;
+        let refusal = admin.post(PODS, pod_on_the_host_network()).await;
+        refusal.assert_refused(504, "the watch cache lags behind");
+        drop(pause);
+        assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, 403);
+    };
+    tokio::join!(stall(false), stall(true));
+}
+
+#[tokio::test]
+async fn a_stalled_watch_hides_no_acknowledged_account() {
+    let cluster = Cluster::start().await;
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let admin = User(server.transport("admin", &["system:masters"]));
+    admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
+    admin.create(PODS, pod_on_the_host_network()).await;
+    admin.get(ACCOUNTS).await.ok();
+
+    let _pause = store.pause_watches().await;
+    let account = format!("{ACCOUNTS}/default");
+    let change = json!({"imagePullSecrets": [{"name": "registry"}]});
+    cluster.admin().merge(&account, change.clone()).await;
+    admin.merge(&account, change.clone()).await;
+    let created = admin.create(PODS, pod_on_the_host_network()).await;
+    assert_eq!(created["spec"]["imagePullSecrets"], change["imagePullSecrets"]);
 }
 
 #[tokio::test]

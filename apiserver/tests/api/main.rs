@@ -43,6 +43,7 @@ mod identity_mocks;
 mod insight;
 mod kms_plugin;
 mod kubectl;
+mod lagging_storage;
 mod lifecycle;
 mod lists;
 mod long_lists;

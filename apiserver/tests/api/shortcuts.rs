@@ -1,96 +1,16 @@
 //! Writes that begin with the cached object, and renewals without a tree, have the outcome of the ordinary way.
 use super::harness::{Answer, Cluster, JSON, PROTOBUF, User, protobuf};
+use super::lagging_storage::Lagging;
 use super::{CONFIG_MAPS, PODS, config_map, pod};
-use bytes::Bytes;
 use http::Method;
-use keelson_storage::{Error, Guarded, KeyValue, ListResult, Revision, Storage, VersionTxn, WatchReceiver};
-use parking_lot::Mutex;
 use serde_json::{Value, json};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const MERGE: &str = "application/merge-patch+json";
 const EARLY: &str = "2026-01-02T03:04:05.000000Z";
 const LATE: &str = "2026-01-02T03:04:15.999999Z";
-
-/// A store whose watches report no change of a key that ends with `-unseen`. It notes the keys that are read, and
-/// reports as many next keys with `/crowded-` as taken as its last field says.
-pub(super) struct Lagging(Arc<dyn Storage>, Mutex<Vec<Vec<u8>>>, Duration, AtomicUsize);
-
-impl Lagging {
-    /// Wraps a store. Its watches report all other changes after the delay.
-    pub(super) fn delayed(store: Arc<dyn Storage>, delay: Duration) -> Arc<Lagging> {
-        Arc::new(Lagging(store, Mutex::default(), delay, AtomicUsize::new(0)))
-    }
-}
-
-#[async_trait::async_trait]
-impl Storage for Lagging {
-    async fn get(&self, key: &[u8]) -> Result<(Option<KeyValue>, Revision), Error> {
-        self.1.lock().push(key.to_vec());
-        self.0.get(key).await
-    }
-    async fn watch(&self, prefix: &[u8], from: Revision, with_previous: bool) -> Result<WatchReceiver, Error> {
-        use keelson_storage::WatchItem::{Delete, Put};
-        let (mut all, (sender, rest)) = (
-            self.0.watch(prefix, from, with_previous).await?,
-            tokio::sync::mpsc::channel(16),
-        );
-        let delay = self.2;
-        tokio::spawn(async move {
-            while let Some(Ok(mut items)) = all.recv().await {
-                // The delay is the fault that is injected. No test waits by it.
-                if !delay.is_zero() {
-                    tokio::time::sleep(delay).await;
-                }
-                items.retain(|item| !matches!(item, Put { kv: KeyValue { key, .. }, create: false, .. } | Delete { key, .. } if key.ends_with(b"-unseen")));
-                let _ = sender.send(Ok(items)).await;
-            }
-        });
-        Ok(rest)
-    }
-    async fn list(&self, start: &[u8], end: &[u8], limit: u64, at: Revision) -> Result<ListResult, Error> {
-        self.0.list(start, end, limit, at).await
-    }
-    async fn put(&self, key: &[u8], value: Bytes, expected: Revision, ttl: u64) -> Result<Guarded, Error> {
-        if String::from_utf8_lossy(key).contains("/crowded-")
-            && self
-                .3
-                .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1))
-                .is_ok()
-        {
-            let revision = self.0.current_revision().await?;
-            return Ok(Guarded::Conflict {
-                current: None,
-                revision,
-            });
-        }
-        self.0.put(key, value, expected, ttl).await
-    }
-    async fn put_leased(&self, key: &[u8], value: Bytes, ttl: u64) -> Result<i64, Error> {
-        self.0.put_leased(key, value, ttl).await
-    }
-    async fn keep_alive(&self, lease: i64) -> Result<(), Error> {
-        self.0.keep_alive(lease).await
-    }
-    async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error> {
-        self.0.delete(key, expected).await
-    }
-    async fn request_progress(&self, prefix: &[u8]) -> Result<(), Error> {
-        self.0.request_progress(prefix).await
-    }
-    async fn compact(&self, revision: Revision) -> Result<(), Error> {
-        self.0.compact(revision).await
-    }
-    async fn current_revision(&self) -> Result<Revision, Error> {
-        self.0.current_revision().await
-    }
-    async fn put_version(&self, key: &[u8], version: u64, value: Bytes) -> Result<VersionTxn, Error> {
-        self.0.put_version(key, version, value).await
-    }
-}
 
 #[tokio::test]
 async fn an_outdated_cache_changes_no_response() {
@@ -108,7 +28,7 @@ async fn an_outdated_cache_changes_no_response() {
     };
     let (path, _) = cache(CONFIG_MAPS, config_map("current", json!({}))).await;
     behind.merge(&path, json!({"data": {"a": "1"}})).await;
-    assert!(!store.1.lock().iter().any(|key| key.ends_with(b"/current")));
+    assert!(!store.read_keys.lock().iter().any(|key| key.ends_with(b"/current")));
 
     // The cache has `a: 1`, and the store `a: 2`.
     for case in 0..8 {
@@ -298,10 +218,10 @@ async fn admission_reads_the_cache_but_never_misses_a_write_of_its_own_server() 
         pod["spec"]["serviceAccountName"] = "a-unseen".into();
         user.post("/api/v1/namespaces/n-late/pods", pod).await.code
     };
-    store.1.lock().clear();
+    store.read_keys.lock().clear();
     assert_eq!(create("first").await, 201);
     let is_of_admission = |key: &Vec<u8>| key.ends_with(b"/a-unseen") || key.ends_with(b"/n-late");
-    assert!(!store.1.lock().iter().any(is_of_admission));
+    assert!(!store.read_keys.lock().iter().any(is_of_admission));
     user.delete(&format!("{ACCOUNTS}/a-unseen")).await.ok();
     assert_eq!(create("second").await, 403);
     user.delete("/api/v1/namespaces/n-late").await.ok();
@@ -328,11 +248,11 @@ async fn a_changed_account_or_priority_class_binds_the_next_pod() {
             let mut pod = pod(&format!("pod-{round}-{is_cached}"), json!({}));
             pod["spec"]["serviceAccountName"] = "app".into();
             pod["spec"]["priorityClassName"] = "urgent".into();
-            store.1.lock().clear();
+            store.read_keys.lock().clear();
             let created = user.create(PODS, pod).await;
             assert_eq!(created["spec"]["priority"], round);
             assert_eq!(created["spec"]["imagePullSecrets"], secrets);
-            assert!(!(is_cached && store.1.lock().iter().any(|key| key.ends_with(b"/urgent"))));
+            assert!(!(is_cached && store.read_keys.lock().iter().any(|key| key.ends_with(b"/urgent"))));
             user.get(CLASSES).await.ok();
             user.get(ACCOUNTS).await.ok();
         }
@@ -360,13 +280,13 @@ async fn only_the_event_of_a_workers_own_cached_pod_needs_no_read() {
         let uid = admin.create(PODS, pod).await["metadata"]["uid"].take();
         // After a list, the cache has the pod.
         admin.get(PODS).await.ok();
-        store.1.lock().clear();
+        store.read_keys.lock().clear();
         let subject = json!({"kind": "Pod", "namespace": "default", "name": name, "uid": names_uid.then_some(uid)});
         let event = json!({"metadata": {"name": name}, "involvedObject": subject, "source": {"host": "worker"}});
         let response = worker.post("/api/v1/namespaces/default/events", event).await;
         assert_eq!(response.code, code, "{name}: {}", response.text());
         let key = format!("/pods/default/{name}");
-        let was_read = store.1.lock().iter().any(|read| read.ends_with(key.as_bytes()));
+        let was_read = store.read_keys.lock().iter().any(|read| read.ends_with(key.as_bytes()));
         assert_eq!(was_read, is_read, "{name}");
     }
 }
@@ -379,7 +299,7 @@ async fn a_generated_name_that_is_taken_is_tried_eight_times() {
     let admin = User(server.transport("admin", &["system:masters"]));
     let object = json!({"metadata": {"generateName": "crowded-"}, "data": {"a": "1"}, "unknown": 1});
 
-    store.3.store(7, Relaxed);
+    store.taken_names_left.store(7, Relaxed);
     let response = admin.post(CONFIG_MAPS, object.clone()).await;
     assert_eq!(super::harness::warnings(&response).len(), 1);
     let created = response.ok();
@@ -387,12 +307,12 @@ async fn a_generated_name_that_is_taken_is_tried_eight_times() {
     let path = format!("{CONFIG_MAPS}/{}", keelson_machinery::meta::name(&created));
     assert_eq!(admin.get(&path).await.ok(), created);
 
-    store.3.store(9, Relaxed);
+    store.taken_names_left.store(9, Relaxed);
     admin
         .post(CONFIG_MAPS, object)
         .await
         .assert_refused(409, "already exists");
-    assert_eq!(store.3.load(Relaxed), 1);
+    assert_eq!(store.taken_names_left.load(Relaxed), 1);
     let named = config_map("crowded-named", json!({}));
     admin
         .post(CONFIG_MAPS, named)
@@ -419,10 +339,10 @@ async fn a_token_takes_its_node_from_the_cache_and_its_pod_from_the_store() {
         admin.get(collection).await.ok();
     }
 
-    store.1.lock().clear();
+    store.read_keys.lock().clear();
     let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "pod-unseen"}}});
     let issued = admin.create(&format!("{accounts}/robot/token"), request).await;
-    assert!(!store.1.lock().iter().any(|key| key.ends_with(b"/worker")));
+    assert!(!store.read_keys.lock().iter().any(|key| key.ends_with(b"/worker")));
     let review = async || {
         let review = json!({"spec": {"token": issued["status"]["token"]}});
         admin
