@@ -97,31 +97,28 @@ bugs! {
         "The renewal of a Lease overwrites what was written after the Lease was read."
     CacheSkipsEvent "cache-skips-event"
         "A watch of the apiserver that starts in the past misses the first change after its start."
-    RepairIgnoresTerm "repair-ignores-term"
-        "A damaged entry is replaced by any entry with its index, even by one of another term."
-    RepairDropsRecord "repair-drops-record"
-        "A rebuilt state leaves out the records that were unreadable."
-    LeaseExpiresInStall "lease-expires-in-stall"
-        "Leases keep aging while a stalled disk keeps their renewals from being served."
     EvictedBeforeWritten "evicted-before-written"
         "A record that waits in the write queue can be read only while the value cache holds it."
     ScanSkipsQueue "scan-skips-queue"
         "A scan of the history ends with the database, and leaves out the revisions in the write queue."
     AdmissionFactsStale "admission-facts-stale"
         "Admission keeps using the decoded form of an object after the object has changed."
+    RepairIgnoresTerm "repair-ignores-term"
+        "A damaged entry is replaced by any entry with its index, even by one of another term."
+    RepairDropsRecord "repair-drops-record"
+        "A rebuilt state leaves out the records that were unreadable."
+    LeaseExpiresInStall "lease-expires-in-stall"
+        "Leases keep aging while a stalled disk keeps their renewals from being served."
     ResetKeepsSeat "reset-keeps-seat"
         "A request whose stream is reset keeps its seats in priority and fairness."
 }
 
 impl Bug {
     /// The bugs that need a state which random faults hardly reach. A directed test catches each, instead of the gate.
-    pub const DIRECTED: [Bug; 7] = [
+    pub const DIRECTED: [Bug; 4] = [
         Bug::RepairIgnoresTerm,
         Bug::RepairDropsRecord,
         Bug::LeaseExpiresInStall,
-        Bug::EvictedBeforeWritten,
-        Bug::ScanSkipsQueue,
-        Bug::AdmissionFactsStale,
         Bug::ResetKeepsSeat,
     ];
 

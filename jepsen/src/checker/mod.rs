@@ -1,5 +1,6 @@
 //! Checkers: each reads what a run recorded and says whether a promise was kept.
 
+pub mod admission;
 pub mod cluster;
 pub mod elle;
 #[cfg(test)]
@@ -172,5 +173,6 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::new(lease::LeaseChecker),
         Box::new(lock::LockChecker),
         Box::new(integrity::IntegrityChecker),
+        Box::new(admission::AdmissionChecker),
     ]
 }

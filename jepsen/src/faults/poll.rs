@@ -23,6 +23,13 @@ const LOG_BYTES_MAX: u64 = 4 << 20;
 const INSTALLED: &[&str] = &["installed a snapshot", "\"applied snapshot\""];
 /// What it says when the program is wrong.
 const PANICS: &[&str] = &["panicked at", "panic: ", "\"level\":\"panic\""];
+/// The words with which a member's log reports damage in its files.
+const DAMAGE: &[&str] = &[
+    "repairing the state",
+    "repairing the log",
+    "has found damage",
+    "the state is missing or older",
+];
 
 pub(super) struct Poller {
     scene: Arc<Scene>,
@@ -148,6 +155,8 @@ impl Poller {
             } else if has(line, PANICS) {
                 let expected = self.scene.is_fragile(node) || self.scene.is_ward(node);
                 self.effect("panic", &[node], json!({"line": line, "expected": expected}));
+            } else if has(line, DAMAGE) {
+                self.effect("damage", &[node], json!({"line": line}));
             }
         }
     }

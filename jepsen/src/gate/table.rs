@@ -323,5 +323,29 @@ pub fn rows() -> Vec<Row> {
             expect: &[("kube", &["lost-event"])],
             ..USUAL
         },
+        Row {
+            bug: Bug::EvictedBeforeWritten,
+            workloads: &["register"],
+            // The write queue fills while the leader's own syncs are slow.
+            faults: &["fsync-slow"],
+            flags: &["--value-cache-bytes=0"],
+            expect: &[("liveness", &["unexpected-damage"])],
+            ..USUAL
+        },
+        Row {
+            bug: Bug::ScanSkipsQueue,
+            workloads: &["integrity"],
+            faults: &["fsync-slow"],
+            expect: &[("integrity", &["hash-mismatch"])],
+            ..USUAL
+        },
+        Row {
+            bug: Bug::AdmissionFactsStale,
+            program: Program::Keelson,
+            workloads: &["kube-admission"],
+            time: Duration::from_secs(10),
+            expect: &[("admission", &["stale-admission"])],
+            ..USUAL
+        },
     ]
 }

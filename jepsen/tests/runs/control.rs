@@ -1,7 +1,7 @@
 //! Controls: a real etcd passes, upstream's control plane on it does, and a bug that was planted is found.
 #![allow(clippy::unwrap_used)]
 
-use crate::program::{Runner, finish, kvstore_with_bugs, said};
+use crate::program::{Runner, finish, keelson_with_bugs, kvstore_with_bugs, said};
 use keelson_bugs::Bug;
 use std::ffi::OsString;
 
@@ -47,6 +47,23 @@ fn the_gate_catches_a_planted_bug_by_name() {
     assert_eq!(out.status.code(), Some(0), "{}", said(&out));
 }
 
+#[test]
+fn the_gate_catches_the_bugs_of_the_caches_and_the_write_queue() {
+    let runner = Runner::new();
+    for bug in [
+        Bug::NewestForOldRevision,
+        Bug::EvictedBeforeWritten,
+        Bug::ScanSkipsQueue,
+        Bug::AdmissionFactsStale,
+    ] {
+        let mut command = runner.command(&format!("gate --bug {} --no-clean --out gate", bug.name()));
+        command.arg("--binary").arg(kvstore_with_bugs());
+        command.arg("--keelson").arg(keelson_with_bugs());
+        let output = finish(command.spawn().unwrap());
+        assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    }
+}
+
 /// Runs one test in a build that has the seeded bugs, and returns its output.
 fn run_directed_test(target: &str, name: &str, bug: Option<Bug>) -> String {
     let mut command = keelson_jepsen::gate::cargo(&["test", "--locked", "--offline", "--features=seeded-bugs"]);
@@ -72,14 +89,6 @@ fn directed_tests_catch_the_bugs_that_the_gate_leaves_out() {
             Bug::LeaseExpiresInStall => (
                 "-p keelson-kvstore --lib",
                 "lease::tests::no_lease_expires_while_the_disk_stalls",
-            ),
-            Bug::EvictedBeforeWritten | Bug::ScanSkipsQueue => (
-                "-p keelson-mvcc --test store",
-                "write_queue::queued_records_are_read_and_scanned_without_the_value_cache",
-            ),
-            Bug::AdmissionFactsStale => (
-                "-p keelson-apiserver --test api",
-                "shortcuts::a_changed_account_or_priority_class_binds_the_next_pod",
             ),
             Bug::ResetKeepsSeat => (
                 "-p keelson-apiserver --test api",

@@ -14,7 +14,7 @@ fn passes(arguments: &str) {
     assert_eq!(out.status.code(), Some(0), "run {arguments}\n{}", said(&out));
 }
 
-const SERVERS: &str = "kube-rv,kube-lease,kube-watch,kube-page,kube-watchlist";
+const SERVERS: &str = "kube-rv,kube-lease,kube-watch,kube-page,kube-watchlist,kube-admission";
 const SCHEDULERS: &str = "kube-bind";
 const CONTROLLERS: &str = "kube-identity";
 

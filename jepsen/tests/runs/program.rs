@@ -30,17 +30,23 @@ pub fn keelson() -> &'static Path {
 /// The same with seeded bugs.
 pub fn kvstore_with_bugs() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
-    // Optimizing it would take longer than the runs that use it.
-    let quickly = "--config=profile.dev.package.keelson-raft.opt-level=0";
     PATH.get_or_init(|| {
         build(
             KVSTORE,
             "seeded",
-            &["--features=keelson-kvstore-cli/seeded-bugs", quickly],
+            &["--features=keelson-kvstore-cli/seeded-bugs", UNOPTIMIZED_RAFT],
         )
     })
 }
 
+/// Returns the control plane with seeded bugs.
+pub fn keelson_with_bugs() -> &'static Path {
+    static PATH: OnceLock<PathBuf> = OnceLock::new();
+    PATH.get_or_init(|| build(KEELSON, "seeded", &["--features=keelson/seeded-bugs", UNOPTIMIZED_RAFT]))
+}
+
+/// Optimizing that crate would take longer than the runs that use it.
+const UNOPTIMIZED_RAFT: &str = "--config=profile.dev.package.keelson-raft.opt-level=0";
 const KVSTORE: &str = "keelson-kvstore";
 const KEELSON: &str = "keelson";
 

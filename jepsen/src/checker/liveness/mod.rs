@@ -4,6 +4,7 @@
 //! |---|---|
 //! | everything is healthy within a bound after healing | `no-recovery` |
 //! | a member ends only when a fault makes it, and does not panic | `unexpected-exit`, `panic` |
+//! | a member finds damage only in files that a fault has harmed; its repair would hide a bug | `unexpected-damage` |
 //! | clients are served after healing | `unavailable` |
 
 pub mod minimums;
@@ -75,12 +76,20 @@ fn broken(fault: &FaultRecord) -> Option<(&'static str, String)> {
         )),
         "ended" if !is_expected => Some(("unexpected-exit", format!("member {nodes:?} ended by itself: {detail}"))),
         "panic" if !is_expected => Some(("panic", format!("member {nodes:?}: {}", detail["line"]))),
+        "damage" => Some(("unexpected-damage", format!("member {nodes:?}: {}", detail["line"]))),
         _ => None,
     }
 }
 
-/// Whether a member ended because its disk had failed it.
+/// Returns whether a member has ended, or has found damage, because its disk had failed it.
 fn is_excused(effect: &FaultRecord, anomaly: &str, evidence: &Evidence) -> bool {
+    if anomaly == "unexpected-damage" {
+        // Damage may be found at any later time.
+        return evidence.faults.iter().any(|fault| {
+            let harms_files = OF_DISKS.contains(&fault.fault.as_str()) || fault.fault == "log-cut";
+            harms_files && effect.nodes.iter().any(|node| fault.nodes.contains(node))
+        });
+    }
     if !matches!(anomaly, "unexpected-exit" | "panic") {
         return false;
     }

@@ -134,3 +134,22 @@ fn nothing_read_back_is_unknown() {
     bad.finals.clear();
     assert_eq!(LivenessChecker.check(&bad).verdict, Verdict::Unknown);
 }
+
+#[test]
+fn damage_passes_only_on_a_member_whose_files_were_harmed() {
+    let mut damaged = evidence();
+    line(
+        &mut damaged,
+        Phase::Effect,
+        "damage",
+        json!({"line": "repairing the state"}),
+    );
+    line(&mut damaged, Phase::Begin, "power-loss", json!({}));
+    failed_with(&LivenessChecker, &damaged, "unexpected-damage");
+    line(&mut damaged, Phase::Begin, "bit-flip", json!({}));
+    passes(&LivenessChecker, &damaged);
+    for fault in damaged.faults.iter_mut().filter(|fault| fault.fault == "bit-flip") {
+        fault.nodes = vec![2];
+    }
+    failed_with(&LivenessChecker, &damaged, "unexpected-damage");
+}

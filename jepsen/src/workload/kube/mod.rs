@@ -63,7 +63,8 @@
 //!   `elected` (the default); `both` runs two schedulers at once, which must still never bind a Pod twice, but which
 //!   nothing in Kubernetes keeps from filling a node twice.
 //!
-//! `kube-identity` also has two controller managers; [`identity`] tells what it records.
+//! `kube-identity` also has two controller managers; [`identity`] tells what it records. So does [`admission`] for
+//! `kube-admission`.
 //!
 //! # Informers
 //! `informer-<workload>-<n>.jsonl` has the lines of [`InformerRecord`](crate::history::InformerRecord) of one client;
@@ -85,6 +86,7 @@
 //!   the namespace, and each client of `kube-watch` and `kube-watchlist` that watches without selector sees it within the
 //!   bound; a stream that did not is `liveness`.
 
+pub mod admission;
 pub(crate) mod api;
 mod batches;
 mod bind;
@@ -119,6 +121,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(watch::KubeWatch::watch_list()),
         Box::new(bind::KubeBind::default()),
         Box::new(identity::KubeIdentity::default()),
+        Box::new(admission::KubeAdmission::default()),
     ]
 }
 
