@@ -1,7 +1,7 @@
 //! The registry as the server's own parts use it.
 
 use super::{Registry, WriteRequest};
-use crate::cacher::{Cacher, EventType, ListOptions, WatchEvent, WatchOptions};
+use crate::cacher::{EventType, ListOptions, WatchEvent, WatchOptions};
 use keelson_api_common::UserInfo;
 use keelson_api_common::limits::LIGHT_BYTES_MAX;
 use keelson_kinds::Kind;
@@ -48,11 +48,13 @@ impl Registry {
         }
     }
 
-    /// Returns the cache of a kind from which admission decides without asking the datastore.
-    async fn cache_for_admission(&self, kind: &Arc<Kind>) -> Result<Arc<Cacher>, ApiError> {
-        let cache = self.cacher(kind)?;
-        cache.wait_for_own_writes().await?;
-        Ok(cache)
+    /// Returns the options of a list from which admission decides. An empty namespace selects all.
+    fn list_options_for_admission(&self, kind: &Arc<Kind>, namespace: &str) -> Result<ListOptions, ApiError> {
+        Ok(ListOptions {
+            namespace: namespace.to_owned(),
+            resource_version: self.cacher(kind)?.resource_version_for_admission().to_owned(),
+            ..ListOptions::default()
+        })
     }
 
     async fn all(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
@@ -134,11 +136,8 @@ impl Objects for Internal {
 
     async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Arc<Value>>, ApiError> {
         let registry = self.registry()?;
-        let options = ListOptions {
-            resource_version: "0".to_owned(),
-            ..ListOptions::default()
-        };
-        let page = registry.cache_for_admission(resource).await?.list(&options).await?;
+        let options = registry.list_options_for_admission(resource, "")?;
+        let page = registry.cacher(resource)?.list(&options).await?;
         let trees = page.items.iter().map(|object| registry.decoded.tree(resource, object));
         trees.collect()
     }
@@ -149,12 +148,7 @@ impl Objects for Internal {
 
     async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
         let registry = self.registry()?;
-        registry.cache_for_admission(resource).await?;
-        let options = ListOptions {
-            namespace: namespace.to_owned(),
-            resource_version: "0".to_owned(),
-            ..ListOptions::default()
-        };
+        let options = registry.list_options_for_admission(resource, namespace)?;
         registry.list_trees(resource, options).await
     }
 
@@ -185,9 +179,10 @@ impl Objects for Internal {
         keys: &[&'static str],
     ) -> Result<Option<Labels>, ApiError> {
         let registry = self.registry()?;
-        let cache = registry.cache_for_admission(resource).await?;
-        let object = match cache.get("", name, "0").await? {
-            None => cache.get("", name, "").await?,
+        let cache = registry.cacher(resource)?;
+        let resource_version = cache.resource_version_for_admission();
+        let object = match cache.get("", name, resource_version).await? {
+            None if !resource_version.is_empty() => cache.get("", name, "").await?,
             known => known,
         };
         Ok(object.map(|object| {
@@ -280,16 +275,13 @@ impl Caches for Registry {
         labels: Selector,
     ) -> Result<Vec<Value>, ApiError> {
         let mut options = ListOptions {
-            namespace: namespace.to_owned(),
             labels,
-            resource_version: "0".into(),
-            ..ListOptions::default()
+            ..self.list_options_for_admission(kind, namespace)?
         };
         options
             .fields
             .terms
             .extend((!name.is_empty()).then(|| ("metadata.name".into(), true, name.into())));
-        self.cache_for_admission(kind).await?;
         self.list_trees(kind, options).await
     }
 

@@ -3,10 +3,13 @@ use super::harness::{Cluster, User};
 use super::lagging_storage::Lagging;
 use super::policies::on_create;
 use super::*;
+use std::sync::Arc;
 use std::time::Duration;
 
 const WATCH_DELAY: Duration = Duration::from_millis(50);
 const CLASSES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
+const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
+const BINDINGS: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
 
 /// Starts a cluster, and a second server whose watches are delayed. The user is that server's administrator.
 async fn start_with_delayed_watches() -> (Cluster, keelson_apiserver::Server, User) {
@@ -16,6 +19,18 @@ async fn start_with_delayed_watches() -> (Cluster, keelson_apiserver::Server, Us
     let admin = User(server.transport("admin", &["system:masters"]));
     admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
     (cluster, server, admin)
+}
+
+/// Starts a cluster, and a second server whose caches for the admission of pods are loaded.
+async fn start_with_pausable_watches() -> (Cluster, keelson_apiserver::Server, User, Arc<Lagging>) {
+    let cluster = Cluster::start().await;
+    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let admin = User(server.transport("admin", &["system:masters"]));
+    admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
+    admin.create(PODS, pod_on_the_host_network()).await;
+    admin.get(ACCOUNTS).await.ok();
+    (cluster, server, admin, store)
 }
 
 fn pod_on_the_host_network() -> Value {
@@ -60,37 +75,24 @@ async fn a_pod_security_label_applies_to_all_of_the_first_pods() {
 #[tokio::test]
 async fn a_stalled_watch_lets_no_pod_pass_an_acknowledged_label() {
     let stall = async |is_written_elsewhere_first: bool| {
-        let cluster = Cluster::start().await;
-        let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
-        let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
-        let admin = User(server.transport("admin", &["system:masters"]));
+        let (cluster, _server, admin, store) = start_with_pausable_watches().await;
         let namespace = format!("{NAMESPACES}/default");
-        admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
-        admin.create(PODS, pod_on_the_host_network()).await;
-
-        let pause = store.pause_watches().await;
+        let _pause = store.pause_watches().await;
         if is_written_elsewhere_first {
             cluster.admin().merge(&namespace, pod_security_level("baseline")).await;
         }
         admin.merge(&namespace, pod_security_level("baseline")).await;
         let refusal = admin.post(PODS, pod_on_the_host_network()).await;
-        refusal.assert_refused(504, "the watch cache lags behind");
-        drop(pause);
-        assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, 403);
+        refusal.assert_refused(403, "violates PodSecurity");
+        admin.merge(&namespace, pod_security_level("privileged")).await;
+        admin.create(PODS, pod_on_the_host_network()).await;
     };
     tokio::join!(stall(false), stall(true));
 }
 
 #[tokio::test]
 async fn a_stalled_watch_hides_no_acknowledged_account() {
-    let cluster = Cluster::start().await;
-    let store = Lagging::delayed(cluster.storage(), Duration::ZERO);
-    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
-    let admin = User(server.transport("admin", &["system:masters"]));
-    admin.post(ACCOUNTS, named("ServiceAccount", "default")).await;
-    admin.create(PODS, pod_on_the_host_network()).await;
-    admin.get(ACCOUNTS).await.ok();
-
+    let (cluster, _server, admin, store) = start_with_pausable_watches().await;
     let _pause = store.pause_watches().await;
     let account = format!("{ACCOUNTS}/default");
     let change = json!({"imagePullSecrets": [{"name": "registry"}]});
@@ -117,16 +119,14 @@ async fn the_default_priority_class_applies_to_the_next_pod() {
     assert_eq!(priority().await, 0);
 }
 
-#[tokio::test]
-async fn a_policy_and_its_parameter_apply_to_the_next_request() {
-    const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
-    const BINDINGS: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
-    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+/// Creates a policy that admits pods only while its parameter is open.
+async fn create_gate(admin: &User, failure_policy: &str) {
     admin.create(CONFIG_MAPS, config_map("gate", json!({}))).await;
     let policy = json!({
         "matchConstraints": on_create("", "v1", "pods"),
         "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"},
         "validations": [{"expression": "params.data.state == 'open'"}],
+        "failurePolicy": failure_policy,
     });
     let binding = json!({
         "policyName": "gate",
@@ -137,13 +137,38 @@ async fn a_policy_and_its_parameter_apply_to_the_next_request() {
         let object = json!({"metadata": {"name": "gate"}, "spec": spec});
         admin.create(path, object).await;
     }
+}
+
+/// Writes the parameter of [`create_gate`], and returns the status code of the next pod.
+async fn code_after_setting_gate(admin: &User, state: &str) -> u16 {
+    let data = json!({"data": {"state": state}});
+    admin.merge(&format!("{CONFIG_MAPS}/gate"), data).await;
+    admin.post(PODS, pod_on_the_host_network()).await.code
+}
+
+#[tokio::test]
+async fn a_policy_and_its_parameter_apply_to_the_next_request() {
+    let (_cluster, _server, admin) = start_with_delayed_watches().await;
+    create_gate(&admin, "Fail").await;
     for (state, code) in [("closed", 422), ("open", 201), ("closed", 422)] {
-        let data = json!({"data": {"state": state}});
-        admin.merge(&format!("{CONFIG_MAPS}/gate"), data).await;
-        assert_eq!(admin.post(PODS, pod_on_the_host_network()).await.code, code, "{state}");
+        assert_eq!(code_after_setting_gate(&admin, state).await, code, "{state}");
     }
     admin.delete(&format!("{BINDINGS}/gate")).await.ok();
     admin.create(PODS, pod_on_the_host_network()).await;
+}
+
+#[tokio::test]
+async fn a_stalled_watch_is_no_failure_of_a_policy() {
+    let stall = async |failure_policy: &str| {
+        let (_cluster, _server, admin, store) = start_with_pausable_watches().await;
+        create_gate(&admin, failure_policy).await;
+        assert_eq!(code_after_setting_gate(&admin, "open").await, 201);
+        let _pause = store.pause_watches().await;
+        for (state, code) in [("closed", 422), ("open", 201)] {
+            assert_eq!(code_after_setting_gate(&admin, state).await, code, "{failure_policy}");
+        }
+    };
+    tokio::join!(stall("Fail"), stall("Ignore"));
 }
 
 #[tokio::test]
