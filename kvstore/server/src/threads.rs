@@ -109,7 +109,7 @@ fn serving(asked: usize, variable: Option<String>, cores: usize) -> Result<Servi
         0 => Ok(ServingThreads::Fixed(cores.min(SERVING_MAX))),
         1..=SERVING_MAX => Ok(ServingThreads::Fixed(asked)),
         _ => Err(Error::Start(format!(
-            "{asked} serving threads are too many: give at most {SERVING_MAX}"
+            "{asked} serving threads are too many: give at most {SERVING_MAX} in --serving-threads or {VARIABLE}"
         ))),
     }
 }
