@@ -110,7 +110,7 @@ impl Call<'_> {
 
     /// Lets a write of a webhook or a policy apply to the client's next request.
     ///
-    /// Admission gets those from their cache's follower, so it cannot wait for them as it does for other objects.
+    /// Admission gets those from their cache's follower, so it cannot read them from the datastore as it does other objects.
     async fn wait_until_write_takes_effect(&self) {
         let is_write = !matches!(&*self.info.verb, "get" | "list" | "watch");
         if is_write

@@ -78,7 +78,7 @@ impl Registry {
         cacher.peek(key.as_bytes(), self.own_writes.last(key.as_bytes()))
     }
 
-    /// Makes the next requests to this server be admitted by a revision that a client has written.
+    /// Records a client's write, so that admission applies it to the next request to this server.
     pub(super) fn note_for_admission(&self, request: &WriteRequest, revision: Revision) {
         // Nodes write their status all the time, as admission does that of quotas. Most requests would wait for those.
         let is_node_status = request.subresource == "status" && request.resource.is("", "nodes");
