@@ -183,6 +183,22 @@ async fn a_limit_range_applies_to_the_next_pod() {
 }
 
 #[tokio::test]
+async fn a_stalled_watch_hides_no_deletion_of_a_collection() {
+    const LIMIT_RANGES: &str = "/api/v1/namespaces/default/limitranges";
+    let (_cluster, _server, admin, store) = start_with_pausable_watches().await;
+    let limits = json!([{"type": "Container", "max": {"cpu": "2"}}]);
+    let range = json!({"metadata": {"name": "usual"}, "spec": {"limits": limits}});
+    admin.create(LIMIT_RANGES, range).await;
+    let mut large_pod = pod_on_the_host_network();
+    large_pod["spec"]["containers"][0]["resources"] = json!({"limits": {"cpu": "3"}});
+    assert_eq!(admin.post(PODS, large_pod.clone()).await.code, 403);
+
+    let _pause = store.pause_watches().await;
+    admin.delete(LIMIT_RANGES).await.ok();
+    admin.create(PODS, large_pod).await;
+}
+
+#[tokio::test]
 async fn a_quota_applies_to_the_next_pod_once_it_has_a_status() {
     const QUOTAS: &str = "/api/v1/namespaces/default/resourcequotas";
     let (_cluster, _server, admin) = start_with_delayed_watches().await;
