@@ -7,6 +7,7 @@
 //! - [`http2`] has the limits of HTTP/2.
 //! - [`EverySecond`] keeps the verdict on a client certificate current.
 //! - [`gather`] joins the frames of HTTP/2 into one write.
+//! - [`ReadRounds`] reads quiet connections together, and [`time_grid`] lets their timers fire together.
 //!
 //! It knows no service, no path and no user.
 
@@ -18,7 +19,9 @@ mod gather;
 pub mod http;
 pub mod http2;
 mod open_files;
+mod read_rounds;
 mod thread_pool;
+pub mod time_grid;
 pub mod tls;
 
 pub use accept::{accept, serve_bounded};
@@ -26,4 +29,5 @@ pub use connections::{Connection, Connections, host_prefix};
 pub use every_second::{EverySecond, log_unauthenticated};
 pub use gather::{Gather, Gathered, gather};
 pub use open_files::raise_open_files;
+pub use read_rounds::{DeferrableSocket, ReadRounds, ReadSwitch};
 pub use thread_pool::{ThreadLoad, ThreadPool};

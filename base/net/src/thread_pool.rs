@@ -36,19 +36,25 @@ impl ThreadLoad {
 type BlockOn = fn(&Runtime, WaitForCancellationFutureOwned);
 
 /// A thread with a runtime of its own. Its tasks stay on it, so a connection and its calls share no lock across cores.
-struct Lane {
-    runtime: Handle,
+pub(crate) struct Lane {
+    pub(crate) runtime: Handle,
     thread: std::thread::JoinHandle<()>,
     /// Each counted task holds a clone.
     load: Arc<()>,
 }
 
 impl Lane {
-    fn start(name: &str, end: CancellationToken, block_on: BlockOn) -> std::io::Result<Lane> {
+    /// Starts a thread with the runtime that `builder` describes.
+    pub(crate) fn start(
+        name: &str,
+        mut builder: Builder,
+        end: CancellationToken,
+        block_on: BlockOn,
+    ) -> std::io::Result<Lane> {
         let (started, runtime) = std::sync::mpsc::channel();
         let load = Arc::default();
         let own_load = Arc::downgrade(&load);
-        let run = move || match Builder::new_current_thread().enable_all().build() {
+        let run = move || match builder.enable_all().build() {
             Ok(runtime) => {
                 LOAD.set(own_load);
                 drop(started.send(Ok(runtime.handle().clone())));
@@ -119,7 +125,8 @@ impl ThreadPool {
         let tasks = |lane: &Lane| Arc::strong_count(&lane.load) - 1;
         let mut lanes = self.lanes.lock();
         if lanes.len() < self.size && lanes.iter().all(|lane| tasks(lane) > 0) && !self.end.is_cancelled() {
-            match Lane::start(self.name, self.end.clone(), self.block_on.unwrap_or(Runtime::block_on)) {
+            let block_on = self.block_on.unwrap_or(Runtime::block_on);
+            match Lane::start(self.name, Builder::new_current_thread(), self.end.clone(), block_on) {
                 Ok(lane) => lanes.push(lane),
                 Err(error) => tracing::warn!(%error, name = self.name, "start a thread; the others take its work"),
             }

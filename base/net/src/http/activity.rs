@@ -1,7 +1,8 @@
 //! When a connection has been silent for too long (upstream: apiserver/pkg/server/secure_serving.go).
 
+use crate::time_grid;
 use parking_lot::Mutex;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -76,20 +77,13 @@ impl Activity {
             };
             let now = Instant::now();
             // Requests set no timer. No deadline that arises meanwhile is earlier than this.
-            let latest = start_of_second(now + HEAD_TIMEOUT.min(idle_max));
+            let latest = time_grid::round_down(now + HEAD_TIMEOUT.min(idle_max), Duration::from_secs(1));
             match deadline {
                 Some(deadline) if deadline <= now => return,
                 _ => tokio::time::sleep_until(deadline.map_or(latest, |deadline| deadline.min(latest))).await,
             }
         }
     }
-}
-
-/// Rounds a time down to a grid of seconds that all connections share. Otherwise each of thousands would wake a thread alone.
-fn start_of_second(time: Instant) -> Instant {
-    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
-    let since_origin = time.saturating_duration_since(*ORIGIN);
-    time - Duration::new(0, since_origin.subsec_nanos())
 }
 
 /// A request, from its head to the end of its response.
@@ -100,24 +94,5 @@ impl Drop for InFlight {
         let mut state = self.0.0.lock();
         state.in_flight -= 1;
         state.idle_since = Instant::now();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::BTreeSet;
-
-    #[test]
-    fn the_checks_of_many_connections_fall_on_few_earlier_times() {
-        let first = Instant::now() + HEAD_TIMEOUT;
-        let times = (0..1000).map(|millis| first + Duration::from_millis(millis));
-        let rounded: BTreeSet<Instant> = times.clone().map(start_of_second).collect();
-        assert!(rounded.len() <= 2, "{rounded:?}");
-        assert!(
-            times
-                .into_iter()
-                .all(|time| time - start_of_second(time) < Duration::from_secs(1))
-        );
     }
 }
