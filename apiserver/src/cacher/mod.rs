@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 mod admission;
 mod backfill;
+mod bookmark_slot;
 mod broadcast;
 mod feed;
 mod follower;

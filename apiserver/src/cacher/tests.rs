@@ -468,6 +468,35 @@ async fn bookmarks_come_each_tick_and_before_the_end() {
     assert_eq!(f.cacher.state.lock().watchers.count, 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_watches_of_one_node_get_their_bookmarks_together() {
+    let fixture = fixture();
+    let revision = fixture.put("ns", "a", "x", "").await;
+    for (tenant, expected_moments) in [("system:node:a", 1), ("jane", 3)] {
+        let mut bookmark_times = Vec::new();
+        for _ in 0..3 {
+            let options = WatchOptions {
+                allow_bookmarks: true,
+                tenant: tenant.into(),
+                ..after(revision)
+            };
+            let mut watch = fixture.watch(options).await;
+            let began = Instant::now();
+            bookmark_times.push(tokio::spawn(async move {
+                while began.elapsed() < TIMING.tick {
+                    assert!(matches!(watch.recv().await, Some(WatchEvent::Bookmark { .. })));
+                }
+                Instant::now()
+            }));
+            tokio::time::sleep(Duration::from_secs(7)).await;
+        }
+        let times = futures::future::try_join_all(bookmark_times).await.unwrap();
+        let second_of_tick = |time: &Instant| (*time - times[0]).as_secs_f64().round() as u64 % TIMING.tick.as_secs();
+        let moments = std::collections::BTreeSet::from_iter(times.iter().map(second_of_tick));
+        assert_eq!(moments.len(), expected_moments, "{tenant}");
+    }
+}
+
 #[tokio::test]
 async fn a_cache_that_nobody_uses_is_dropped_and_comes_back() {
     let f = timed(Timing {

@@ -1,5 +1,6 @@
 //! Watches: the past from memory, then what comes, until the timeout or until the client is too slow.
 
+use super::bookmark_slot::BookmarkSlot;
 use super::objects::Objects;
 use super::options::{self, Read, Start};
 use super::select::Selection;
@@ -172,6 +173,7 @@ impl Cacher {
             timer: Box::pin(sleep_until(deadline)),
             deadline,
             is_of_node,
+            bookmark_slot: BookmarkSlot::of_tenant(&o.tenant),
         };
         if o.allow_bookmarks && needs_bookmarks {
             watch.plan_bookmark(pause);
@@ -196,6 +198,7 @@ pub struct Watch {
     deadline: Instant,
     /// It is a component's, and selects few objects.
     is_of_node: bool,
+    bookmark_slot: Option<BookmarkSlot>,
 }
 
 impl Watch {
@@ -287,7 +290,12 @@ impl Watch {
     }
 
     fn plan_bookmark(&mut self, pause: Duration) {
-        let due = self.last_bookmark().min(Instant::now() + pause);
+        let now = Instant::now();
+        let due = match self.bookmark_slot {
+            Some(slot) => slot.next_bookmark_at(now, pause, self.cacher.timing.tick),
+            None => now + pause,
+        };
+        let due = due.min(self.last_bookmark());
         self.timer.as_mut().reset(due);
     }
 }
