@@ -4,6 +4,8 @@
 //! what a connection has to say leaves in one write: one TLS record instead of one for each frame.
 
 use crate::endpoints::{Api, Peer};
+use crate::flow_control::PacedRenewal;
+use crate::registry::renewal;
 use crate::tls::{Caller, Serving, Tls};
 use crate::write_spreading::WritesInFlight;
 use futures::future::BoxFuture;
@@ -16,8 +18,9 @@ use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use keelson_net::http::{Metered, PING_INTERVAL, RequestBody};
 use keelson_net::http2::ServerLimits;
+use keelson_net::time_grid::WholeSecondTimer;
 use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
-use keelson_net::{Connection, EverySecond, Gather, Gathered, gather};
+use keelson_net::{Connection, DeferrableSocket, EverySecond, Gather, Gathered, gather};
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -35,7 +38,7 @@ const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 /// HTTP/1.1 has no GOAWAY. A client that sends within this time is answered and told to close.
 const KEEPALIVE_LINGER: Duration = Duration::from_millis(100);
 
-type Io = Metered<TlsStream<TcpStream>>;
+type Io = Metered<TlsStream<DeferrableSocket>>;
 
 /// Decides when a connection stops taking requests.
 struct Drain {
@@ -109,6 +112,7 @@ pub(crate) async fn serve(
     api: Arc<Api>,
 ) -> Result<(), BoxError> {
     stream.set_nodelay(true)?;
+    let stream = DeferrableSocket::new(stream, api.flow_control.read_rounds());
     // Each stage is boxed. As one future they would take 47 KB for as long as the connection lasts.
     let served = {
         let stream = Box::pin(accept(stream, |_| Ok(tls.serving().config.clone()))).await?;
@@ -118,7 +122,7 @@ pub(crate) async fn serve(
 }
 
 fn serve_requests(
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<DeferrableSocket>,
     connection: Arc<Connection>,
     tls: Arc<Tls>,
     api: Arc<Api>,
@@ -149,6 +153,9 @@ fn serve_requests(
         begun: api.registry.draining.child_token(),
         used: Notify::new(),
     });
+    let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    // An HTTP/1.1 connection may become a stream that two tasks share, and a connection of a proxy has many users.
+    let read_switch = (is_node && is_http2).then(|| stream.get_ref().0.switch());
     let shared = drain.clone();
     let writes = WritesInFlight::new(tokio::runtime::Handle::current().metrics().num_workers());
     let handle = move |mut request: Request<RequestBody>| {
@@ -156,6 +163,11 @@ fn serve_requests(
         let http1 = (request.version() < Version::HTTP_2).then(|| shared.clone());
         let peer = certificates.peer(request.headers_mut());
         let write = writes.begin(request.method());
+        let is_of_lease = request.uri().path().starts_with(renewal::PATH_PREFIX);
+        if let Some(read_switch) = read_switch.as_ref().filter(|_| !is_of_lease) {
+            read_switch.read_promptly();
+        }
+        let read_switch = read_switch.as_ref().filter(|_| is_of_lease).cloned();
         let request = request.map(|b| b.map_err(|e| -> BoxError { Box::new(e) }).boxed());
         let answer = api.clone().handle(peer, address, request);
         async move {
@@ -163,6 +175,12 @@ fn serve_requests(
                 write.leave_busy_connection().await;
             }
             let mut response = answer.await;
+            if let Some(read_switch) = read_switch {
+                match response.extensions().get() {
+                    Some(PacedRenewal) => read_switch.defer(),
+                    None => read_switch.read_promptly(),
+                }
+            }
             if is_node {
                 // Keeps them out of the table of HTTP/2.
                 response
@@ -176,15 +194,11 @@ fn serve_requests(
             response
         }
     };
-    match stream.get_ref().1.alpn_protocol() {
-        Some(b"h2") => Box::pin(serve_http2(
-            gather(Metered::new(stream, connection.clone())),
-            connection,
-            handle,
-            drain,
-            is_node,
-        )),
-        _ => Box::pin(serve_any(stream, connection, handle, drain)),
+    if is_http2 {
+        let io = gather(Metered::new(stream, connection.clone()));
+        Box::pin(serve_http2(io, connection, handle, drain, is_node))
+    } else {
+        Box::pin(serve_any(stream, connection, handle, drain))
     }
 }
 
@@ -237,7 +251,7 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
     is_node: bool,
 ) -> Result<(), BoxError> {
     let mut builder = ServerLimits::for_requests(STREAMS_MAX).builder(HereOrTask);
-    builder.keep_alive_interval(PING_INTERVAL);
+    builder.timer(WholeSecondTimer).keep_alive_interval(PING_INTERVAL);
     if is_node {
         // The tables of header compression would take 15 KB for each node, and save it little.
         builder.header_table_size(0).auto_date_header(false);
@@ -259,7 +273,7 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
 
 /// HTTP/1.1, which may leave HTTP, and HTTP/2 of those who do not announce it.
 async fn serve_any<F: Future<Output = Response<Body>> + Send + 'static>(
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream<DeferrableSocket>,
     connection: Arc<Connection>,
     handle: impl Fn(Request<RequestBody>) -> F + 'static,
     drain: Arc<Drain>,

@@ -220,6 +220,11 @@ fn add_state(api: &Api, mut page: Page) -> Page {
             api.connections.count(),
         ),
         (
+            "keelson_apiserver_deferred_connections",
+            "Connections of quiet nodes, which are read only once in each round of Lease renewals.",
+            api.flow_control.read_rounds().deferred_count(),
+        ),
+        (
             "keelson_apiserver_connections_limit",
             "Connections that there is room for.",
             api.connections.capacity(),

@@ -3,18 +3,25 @@
 //! A kubelet repeats a rejected renewal within a second, so rejections would multiply the load. In a large cluster a renewal
 //! therefore takes no seat of priority and fairness. It is limited here instead: one at a time for each node, and one rate
 //! for all nodes.
+//!
+//! A renewal has to wait for its round anyway. So the connection of a node that sends nothing else is read only shortly
+//! before each round, together with all other such connections.
 
 use crate::registry::Registry;
 use crate::registry::renewal::is_lease_write;
 use keelson_api_common::{RequestInfo, UserInfo};
+use keelson_net::{ReadRounds, time_grid};
 use parking_lot::Mutex;
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
 /// The length of a round. The renewals of one round share one sync of the log, and one wake-up of each watcher.
-const ROUND_MILLIS: u64 = 100;
+const ROUND: Duration = Duration::from_millis(100);
+/// The time before a round in which the quiet connections are read. A renewal that is read later waits for the next round.
+const READING_TIME: Duration = Duration::from_millis(15);
 /// The number of nodes from which a cluster is large. With fewer, too few renewals meet in a round.
 const LARGE_CLUSTER_NODES_MIN: usize = 500;
 /// The number of renewals in progress from which a cluster is large, even if its Nodes are not loaded yet.
@@ -29,7 +36,7 @@ const DELAY_MAX: Duration = Duration::from_secs(20);
 
 /// The renewals in progress on one server.
 pub struct LeaseRenewals {
-    first_round_at: Instant,
+    pub read_rounds: Arc<ReadRounds>,
     /// The interval between two renewals, over all threads.
     spacing: Duration,
     /// The nodes that have a [`RenewalPermit`].
@@ -48,12 +55,16 @@ pub struct RenewalPermit<'a> {
     pub is_paced: bool,
 }
 
+/// An extension of a response, which says that its request was a renewal that has waited for a round.
+#[derive(Clone, Copy)]
+pub struct PacedRenewal;
+
 impl LeaseRenewals {
     /// Creates the state, with a rate that fits the threads of the current runtime.
     pub fn new() -> LeaseRenewals {
         let threads = tokio::runtime::Handle::current().metrics().num_workers();
         LeaseRenewals {
-            first_round_at: Instant::now(),
+            read_rounds: Arc::new(ReadRounds::new(ROUND, READING_TIME)),
             spacing: SPACING_PER_THREAD.div_f64(threads as f64),
             renewing_nodes: Mutex::default(),
             writing: Semaphore::new(WRITING_MAX),
@@ -98,7 +109,7 @@ impl LeaseRenewals {
             is_paced: node_count >= LARGE_CLUSTER_NODES_MIN || renewal_count >= LARGE_CLUSTER_RENEWALS_MIN,
         };
         if permit.is_paced {
-            sleep_until(self.start_of_round(Instant::now()) + Duration::from_millis(ROUND_MILLIS)).await;
+            sleep_until(time_grid::round_down(Instant::now(), ROUND) + ROUND).await;
             if let Some(due_at) = self.postpone(timeout) {
                 sleep_until(due_at).await;
             }
@@ -114,13 +125,8 @@ impl LeaseRenewals {
         let now = Instant::now();
         let mut last_due_at = self.last_due_at.lock();
         *last_due_at = (*last_due_at + self.spacing).clamp(now, now + DELAY_MAX);
-        let due_at = self.start_of_round(last_due_at.min(now + timeout / 2));
+        let due_at = time_grid::round_down(last_due_at.min(now + timeout / 2), ROUND);
         (due_at > now).then_some(due_at)
-    }
-
-    fn start_of_round(&self, time: Instant) -> Instant {
-        let rounds = (time - self.first_round_at).as_millis() as u64 / ROUND_MILLIS;
-        self.first_round_at + Duration::from_millis(rounds * ROUND_MILLIS)
     }
 }
 

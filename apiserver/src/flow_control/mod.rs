@@ -5,7 +5,7 @@
 //! | | module | whom it holds back | for how long | who is exempt |
 //! |---|---|---|---|---|
 //! | 1 | [`watch_admission`] | the watches of nodes | until the server has time for them; it never rejects | all other users, and a node that already has 512 watches waiting |
-//! | 2 | [`lease_renewals`] | a node that renews its Lease, in a large cluster | until the next round of 100 ms, and up to 20 s under overload; it never rejects | every renewal in a small cluster, and a node's second renewal at the same time |
+//! | 2 | [`lease_renewals`] | a node that renews its Lease, in a large cluster, and its first request after that | until the next round of 100 ms, and a renewal up to 20 s under overload; it never rejects | every renewal in a small cluster, and a node's second renewal at the same time |
 //! | 3 | [`fairness`] | every request, by its FlowSchema | until its priority level has free seats, for at most a quarter of its timeout; then 429 | the level `exempt`; logs, exec and the other streams except watches; renewals that step 2 has paced |
 //! | 4 | [`heavy`] | tenants with large objects, long computations, unread responses or very many requests | until the tenant's turn, within the request's timeout; 429 past the tenant's limits | requests of the level `exempt` wait only for their own tenant and get no 429; non-resource requests wait only if they are large themselves |
 //! | 5 | [`pacing`] | long lists, and the initial events of a watch | for one turn before the start, and one after each 64 KiB, or each MiB for the scheduler and the controllers | short responses; a response that is the only long one waits only before its start |
@@ -27,6 +27,7 @@ pub mod pacing;
 mod permit;
 mod watch_admission;
 
+pub use lease_renewals::PacedRenewal;
 pub use permit::{Permit, QueueReport};
 
 use crate::options::Limits;
@@ -38,6 +39,7 @@ use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_auth::rbac::MASTERS;
 use keelson_machinery::status::ApiError;
 use keelson_metrics::Gauge;
+use keelson_net::ReadRounds;
 use keelson_trace::Span;
 use lease_renewals::LeaseRenewals;
 use pacing::Pacer;
@@ -112,6 +114,11 @@ impl FlowControl {
         self.reads.gauge.get() + self.writes.gauge.get() > 0
     }
 
+    /// Returns the rounds in which a node's connection is read after a [`PacedRenewal`].
+    pub fn read_rounds(&self) -> Arc<ReadRounds> {
+        self.lease_renewals.read_rounds.clone()
+    }
+
     /// Queues a node's watch, and returns `None` for any other request.
     ///
     /// `user` is the authenticated user, before any impersonation. The caller holds the permit until it has the response.
@@ -167,7 +174,7 @@ impl FlowControl {
             seats,
             in_flight_gauge: &in_flight.gauge,
             _in_flight_permit: in_flight_permit,
-            _renewal: renewal,
+            renewal,
         })
     }
 

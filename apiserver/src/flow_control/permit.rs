@@ -3,7 +3,7 @@
 use super::FlowControl;
 use super::fairness::{Schema, Seats};
 use super::heavy::{self, RequestFuture, RequestLimits, Tenant};
-use super::lease_renewals::RenewalPermit;
+use super::lease_renewals::{PacedRenewal, RenewalPermit};
 use http::{HeaderMap, HeaderValue, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
@@ -26,7 +26,7 @@ pub struct Permit<'a> {
     pub(super) seats: Option<Seats>,
     pub(super) in_flight_gauge: &'a Gauge,
     pub(super) _in_flight_permit: Option<SemaphorePermit<'a>>,
-    pub(super) _renewal: Option<RenewalPermit<'a>>,
+    pub(super) renewal: Option<RenewalPermit<'a>>,
 }
 
 impl Permit<'_> {
@@ -51,7 +51,7 @@ impl Permit<'_> {
             }
         };
         let running = self.flow_control.lanes.run(self.limits, handler, release_seats);
-        let response = match self.time_left {
+        let mut response = match self.time_left {
             Some(time_left) => {
                 let _in_flight = self.in_flight_gauge.enter();
                 let finished = tokio::time::timeout(time_left, running).await;
@@ -60,6 +60,9 @@ impl Permit<'_> {
             None => running.await?,
         };
         drop(kept_seats.map(std::mem::ManuallyDrop::into_inner));
+        if self.renewal.as_ref().is_some_and(|renewal| renewal.is_paced) {
+            response.extensions_mut().insert(PacedRenewal);
+        }
         Ok(self.flow_control.pacer.pace(response, self.seats))
     }
 }

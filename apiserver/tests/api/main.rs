@@ -56,6 +56,7 @@ mod peer;
 mod pod_security;
 mod pointer;
 mod policies;
+mod quiet_nodes;
 mod quotas;
 mod raw;
 mod resource_metrics;

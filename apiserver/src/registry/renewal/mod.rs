@@ -10,6 +10,8 @@ pub use splice::Sent;
 
 /// The namespace of the nodes' Leases.
 pub const NAMESPACE: &str = "kube-node-lease";
+/// What the path of a node's Lease begins with.
+pub const PATH_PREFIX: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/";
 /// A larger Lease or request has to be measured first.
 const BYTES_MAX: usize = keelson_api_common::limits::LIGHT_BYTES_MAX;
 
