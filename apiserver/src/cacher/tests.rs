@@ -470,6 +470,8 @@ async fn bookmarks_come_each_tick_and_before_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn the_watches_of_one_node_get_their_bookmarks_together() {
+    use tokio::time::Instant;
+
     let fixture = fixture();
     let revision = fixture.put("ns", "a", "x", "").await;
     for (tenant, expected_moments) in [("system:node:a", 1), ("jane", 3)] {
@@ -484,7 +486,8 @@ async fn the_watches_of_one_node_get_their_bookmarks_together() {
             let began = Instant::now();
             bookmark_times.push(tokio::spawn(async move {
                 while began.elapsed() < TIMING.tick {
-                    assert!(matches!(watch.recv().await, Some(WatchEvent::Bookmark { .. })));
+                    let event = watch.recv().await;
+                    assert!(matches!(event, Some(WatchEvent::Bookmark { .. })), "{event:?}");
                 }
                 Instant::now()
             }));
