@@ -491,6 +491,7 @@ async fn the_watches_of_one_node_get_their_bookmarks_together() {
                 }
                 Instant::now()
             }));
+            // This moves the paused clock, so that the watches begin at different times.
             tokio::time::sleep(Duration::from_secs(7)).await;
         }
         let times = futures::future::try_join_all(bookmark_times).await.unwrap();

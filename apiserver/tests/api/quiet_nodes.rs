@@ -116,6 +116,16 @@ async fn only_a_quiet_node_of_a_large_cluster_is_read_in_rounds() {
     assert_eq!(node.get("/version").await.code, 200);
     until_deferred(&cluster, 0).await;
 
+    // So does one whose body is several times the window of HTTP/2.
+    renew_until_deferred(&cluster, &node, "n0").await;
+    let patch = json!({"status": {"phase": "Running"}});
+    let padded_body = format!("{}{patch}", " ".repeat(2 << 20)).into_bytes();
+    let status_path = format!("{NODES}/n0/status");
+    let headers = [("content-type", "application/merge-patch+json")];
+    let patched = node.send(Method::PATCH, &status_path, &headers, padded_body).await;
+    assert_eq!(patched.ok()["status"]["phase"], "Running");
+    until_deferred(&cluster, 0).await;
+
     // So does a new pod, before the node has sent anything.
     renew_until_deferred(&cluster, &node, "n0").await;
     let mut new_pod = pod("new", json!({}));

@@ -108,16 +108,18 @@ async fn only_a_large_write_after_the_response_ends_a_deferral() {
 async fn a_read_that_waits_while_the_socket_changes_its_runtime_is_woken() {
     let (mut client, mut socket) = connect(&rounds_of(SHORT_ROUND)).await;
     socket.switch().defer();
-    let mut has_flushed = false;
+    let (flushed_sender, flushed) = tokio::sync::oneshot::channel();
+    let mut flushed_sender = Some(flushed_sender);
     // A connection's task does this: it reads until nothing is left, and then writes.
     let serving = tokio::spawn(std::future::poll_fn(move |context| {
         let read = std::pin::pin!(socket.read_u8()).poll(context);
-        if !std::mem::replace(&mut has_flushed, true) {
+        if let Some(flushed_sender) = flushed_sender.take() {
             assert!(std::pin::pin!(socket.flush()).poll(context).is_ready());
+            flushed_sender.send(()).unwrap();
         }
         read
     }));
-    tokio::time::sleep(SHORT_WAIT).await;
+    timeout(LONG_WAIT, flushed).await.unwrap().unwrap();
     client.write_u8(7).await.unwrap();
     assert_eq!(timeout(LONG_WAIT, serving).await.unwrap().unwrap().unwrap(), 7);
 }
