@@ -255,12 +255,25 @@ impl Cluster {
         let taken = format!(r#"{{"peerURLs":["{}"]}}"#, peer_url(1));
         for member in &self.members {
             eventually("links that are old enough", BOUND, || {
+                self.wait_for_previous_membership_change();
                 let port = client_port(member.number);
                 let answer = self.net.http(port, "POST", "/v3/cluster/member/add", &taken);
                 let body = answer.map_err(|e| e.to_string())?.body;
                 require(body.contains("Peer URLs already exists"), body)
             });
         }
+    }
+
+    /// Waits until the leader is ready for another change of the membership.
+    ///
+    /// etcd's leader silently drops a change while it has not finished the previous one, even a refused one. A follower
+    /// may have responded to that already. A linearizable read is confirmed in a later round of the leader's loop.
+    pub fn wait_for_previous_membership_change(&self) {
+        eventually("a linearizable read", BOUND, || {
+            let response = self.net.http(client_port(1), "GET", "/readyz/linearizable_read", "");
+            let response = response.map_err(|error| error.to_string())?;
+            require(response.status == 200, response.body)
+        });
     }
 
     pub fn tail(&self, number: usize) -> String {

@@ -22,12 +22,15 @@ use regex::Regex;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, LazyLock, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// Bound of one command.
 const STEP: Duration = Duration::from_secs(20);
+/// This pattern finds the commands of etcdctl and the paths of HTTP that change the membership.
+static MEMBERSHIP_CHANGE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new("member[ /](add|remove|promote|update)").unwrap());
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wish {
@@ -290,6 +293,9 @@ impl<'a> Player<'a> {
 
     fn step(&mut self, step: &Step) -> Outcome {
         let line = self.fill(&step.place, &step.words);
+        if MEMBERSHIP_CHANGE.is_match(&line) {
+            self.cluster.wait_for_previous_membership_change();
+        }
         let (code, mut out, err) = match &step.what {
             What::Http(number) => self.http(&step.place, *number, &line),
             What::LinesOf(count, name) => {
