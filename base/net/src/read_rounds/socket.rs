@@ -13,6 +13,9 @@ use tokio::runtime::Handle;
 
 /// The largest write that leaves a socket deferred. A larger one is news to which the client is likely to react.
 pub(super) const QUIET_WRITE_BYTES_MAX: usize = 1 << 10;
+/// The largest read that leaves a socket deferred. A larger one is part of an upload, which would otherwise advance by only
+/// one window in each round. It must stay below the 4 KiB that TLS reads at a time.
+pub(super) const QUIET_READ_BYTES_MAX: usize = 2 << 10;
 
 /// How a socket is to be read.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -29,7 +32,7 @@ enum ReadMode {
 pub struct ReadSwitch(Mutex<ReadMode>);
 
 impl ReadSwitch {
-    /// Defers the reads, once the next response has been written. A large write after that ends the deferral.
+    /// Defers the reads, once the next response has been written. A large read or write after that ends the deferral.
     pub fn defer(&self) {
         *self.0.lock() = ReadMode::DeferredAfterFlush;
     }
@@ -127,7 +130,12 @@ impl AsyncRead for DeferrableSocket {
         if self.is_deferred && *self.switch.0.lock() == ReadMode::Prompt {
             self.end_deferral(context)?;
         }
-        self.stream()?.poll_read(context, buffer)
+        let filled_before = buffer.filled().len();
+        ready!(self.stream()?.poll_read(context, buffer))?;
+        if self.is_deferred && buffer.filled().len() - filled_before > QUIET_READ_BYTES_MAX {
+            self.end_deferral(context)?;
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,4 +1,4 @@
-use super::socket::QUIET_WRITE_BYTES_MAX;
+use super::socket::{QUIET_READ_BYTES_MAX, QUIET_WRITE_BYTES_MAX};
 use super::*;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -59,18 +59,22 @@ async fn a_deferred_socket_is_not_read_before_its_round_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn rounds_deliver_data_and_the_end_of_the_connection() {
-    let (mut client, mut socket) = connect(&rounds_of(SHORT_ROUND)).await;
-    defer(&mut socket).await;
-    let sent = Vec::from_iter((0..1_000_000).map(|number| (number % 251) as u8));
-    let mut received = Vec::new();
-    let send = async {
-        client.write_all(&sent).await.unwrap();
-        drop(client);
-    };
-    let ((), read) = tokio::join!(send, timeout(LONG_WAIT, socket.read_to_end(&mut received)));
-    read.unwrap().unwrap();
-    assert!(received == sent);
+async fn rounds_deliver_data_and_the_end_of_the_connection_and_an_upload_ends_the_deferral() {
+    for (bytes, expected_deferred_count) in [(QUIET_READ_BYTES_MAX, 1), (1_000_000, 0)] {
+        let rounds = rounds_of(SHORT_ROUND);
+        let (mut client, mut socket) = connect(&rounds).await;
+        defer(&mut socket).await;
+        let sent = Vec::from_iter((0..bytes).map(|number| (number % 251) as u8));
+        let mut received = Vec::new();
+        let send = async {
+            client.write_all(&sent).await.unwrap();
+            drop(client);
+        };
+        let ((), read) = tokio::join!(send, timeout(LONG_WAIT, socket.read_to_end(&mut received)));
+        read.unwrap().unwrap();
+        assert!(received == sent);
+        assert_eq!(rounds.deferred_count(), expected_deferred_count, "{bytes} bytes");
+    }
 }
 
 #[tokio::test]
