@@ -10,14 +10,13 @@ use std::os::unix::fs::FileExt;
 /// Bytes read at once; longer frames enlarge the window for as long as they need it.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// Bytes looked through at once for the start of a frame.
-const STEP_BYTES: usize = 64 << 10;
-
 pub(crate) struct Scanner<'a> {
     segment: &'a SegmentFile,
     size: u64,
     window: Vec<u8>,
     window_at: u64,
+    #[cfg(test)]
+    seek_count: usize,
 }
 
 /// What stands at an offset.
@@ -39,6 +38,8 @@ impl<'a> Scanner<'a> {
             size,
             window: Vec::new(),
             window_at: 0,
+            #[cfg(test)]
+            seek_count: 0,
         })
     }
 
@@ -46,11 +47,15 @@ impl<'a> Scanner<'a> {
         self.size
     }
 
+    /// Returns whether the window has `len` bytes at `at`.
+    fn holds(&self, at: u64, len: usize) -> bool {
+        at >= self.window_at && at + len as u64 <= self.window_at + self.window.len() as u64
+    }
+
     /// `len` bytes at `at`, or fewer where the file ends.
     pub(crate) fn bytes(&mut self, at: u64, len: usize) -> Result<&[u8], Error> {
         let len = len.min(self.size.saturating_sub(at) as usize);
-        let held = at >= self.window_at && at + len as u64 <= self.window_at + self.window.len() as u64;
-        if !held {
+        if !self.holds(at, len) {
             let want = len.max(WINDOW_BYTES).min(self.size.saturating_sub(at) as usize);
             self.window.resize(want, 0);
             self.window_at = at;
@@ -61,6 +66,12 @@ impl<'a> Scanner<'a> {
         }
         let start = (at - self.window_at) as usize;
         Ok(&self.window[start..start + len])
+    }
+
+    /// Returns all that the window has from `at` on. That is at least a frame's header, unless the file ends before.
+    fn rest_of_window(&mut self, at: u64) -> Result<&[u8], Error> {
+        self.bytes(at, FRAME_HEADER_BYTES)?;
+        Ok(&self.window[(at - self.window_at) as usize..])
     }
 
     pub(crate) fn frame_at(&mut self, at: u64) -> Result<Found, Error> {
@@ -84,16 +95,23 @@ impl<'a> Scanner<'a> {
     fn next_candidate(&mut self, mut at: u64) -> Result<Option<u64>, Error> {
         const TYPE_AT: usize = 8;
         loop {
-            match rustix::fs::seek(&self.segment.file, SeekFrom::Data(at)) {
-                Ok(data) => at = data.max(at).next_multiple_of(FRAME_ALIGN as u64),
-                Err(rustix::io::Errno::NXIO) => return Ok(None),
-                // Not every file system knows; then it is read.
-                Err(_) => {}
+            // A recycled segment is full of false candidates, and must not cost a system call for each.
+            if !self.holds(at, FRAME_HEADER_BYTES) {
+                #[cfg(test)]
+                {
+                    self.seek_count += 1;
+                }
+                match rustix::fs::seek(&self.segment.file, SeekFrom::Data(at)) {
+                    Ok(data) => at = data.max(at).next_multiple_of(FRAME_ALIGN as u64),
+                    Err(rustix::io::Errno::NXIO) => return Ok(None),
+                    // Not every file system knows; then it is read.
+                    Err(_) => {}
+                }
             }
             if at + FRAME_HEADER_BYTES as u64 > self.size {
                 return Ok(None);
             }
-            let bytes = self.bytes(at, STEP_BYTES)?;
+            let bytes = self.rest_of_window(at)?;
             let steps = bytes.len().saturating_sub(TYPE_AT);
             let found = bytes
                 .iter()
@@ -139,5 +157,50 @@ impl<'a> Scanner<'a> {
             }
         }
         Ok(latest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::frame::{FrameMeta, Kind};
+    use std::sync::Arc;
+
+    const SALT: u32 = 7;
+
+    fn mark(salt: u32) -> Vec<u8> {
+        let meta = FrameMeta {
+            kind: Kind::Mark,
+            tag: 0,
+            batch: 0,
+            term: 1,
+            index: 1,
+        };
+        let mut bytes = Vec::new();
+        frame::encode(&mut bytes, salt, meta, &[]);
+        bytes
+    }
+
+    #[test]
+    fn a_frame_is_found_around_the_end_of_a_window_with_a_few_system_calls() {
+        let recycled = mark(SALT + 2).repeat(2 * WINDOW_BYTES / FRAME_HEADER_BYTES);
+        let offsets = (WINDOW_BYTES - 2 * FRAME_HEADER_BYTES..=WINDOW_BYTES + FRAME_HEADER_BYTES).step_by(FRAME_ALIGN);
+        for offset in offsets {
+            for background in [&recycled[..], &[]] {
+                let file = tempfile::tempfile().unwrap();
+                file.set_len(recycled.len() as u64).unwrap();
+                file.write_all_at(background, 0).unwrap();
+                file.write_all_at(&mark(SALT), offset as u64).unwrap();
+                let segment = SegmentFile {
+                    file: Arc::new(file),
+                    path: std::path::Path::new("segment").into(),
+                    salt: SALT,
+                };
+                let mut scanner = Scanner::new(&segment).unwrap();
+                assert_eq!(scanner.next_frame_from(0).unwrap(), Some(offset as u64));
+                assert_eq!(scanner.next_frame_from((offset + FRAME_ALIGN) as u64).unwrap(), None);
+                assert!(scanner.seek_count < 10, "{}", scanner.seek_count);
+            }
+        }
     }
 }
