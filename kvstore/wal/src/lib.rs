@@ -77,5 +77,5 @@ pub const HERE_BYTES_MAX: usize = 256 << 10;
 pub const HERE_SYNC_MAX: Duration = Duration::from_micros(500);
 /// Purged segments that are kept for reuse; more are deleted.
 pub const SPARE_SEGMENTS_MAX: usize = 1;
-/// A fresh segment is written this many bytes ahead with zeros, so that most syncs change no file metadata.
+/// A fresh segment is written this many bytes ahead with zeros, so that most small syncs change no file metadata.
 pub const PREWRITE_BYTES: u64 = 1 << 20;

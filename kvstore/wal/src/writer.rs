@@ -14,6 +14,12 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc, time::Instant};
 const BUFFER_KEEP_BYTES: usize = 1 << 20;
 /// A batch below this size is likely to be followed by many as small.
 const SMALL_BATCH_BYTES: u64 = 8 << 10;
+/// While batches average this size, zeros ahead would double what the disk writes, and spare only a few syncs the journal.
+const LARGE_BATCH_BYTES: u64 = 32 << 10;
+/// The average size of a batch follows about so many of the last ones.
+const AVERAGED_BATCHES: u64 = 16;
+/// The unit in which the kernel reads and writes a file.
+const PAGE_BYTES: u64 = 4096;
 /// Batches for which the seeded bug syncs once.
 const SEEDED_BATCHES_PER_SYNC: u64 = 64;
 
@@ -36,6 +42,8 @@ pub(crate) struct Writer {
     /// That stands where the next batch begins, unsynced: the batch writes it again.
     is_note_loose: bool,
     wrote_anything: bool,
+    /// A moving average of the bytes that one sync covers.
+    average_batch_bytes: u64,
 }
 
 struct Placement {
@@ -68,6 +76,7 @@ impl Writer {
             noted: state.committed,
             is_note_loose: false,
             wrote_anything: false,
+            average_batch_bytes: 0,
         }
     }
 
@@ -300,8 +309,8 @@ impl Writer {
         self.active.at + self.buffer.len() as u64
     }
 
-    /// One write, one sync. Fresh blocks get zeros ahead, so that the syncs that follow need not
-    /// wait for the file system's own journal.
+    /// Writes the buffer and syncs it. Unless batches are large, fresh blocks get zeros ahead, so that the syncs that
+    /// follow need not wait for the file system's own journal.
     fn flush(&mut self) -> Result<(), Error> {
         if self.buffer.is_empty() {
             return Ok(());
@@ -309,7 +318,8 @@ impl Writer {
         let frames = self.buffer.len() as u64;
         let end = self.active.at + frames;
         debug_assert!(end <= self.active.capacity);
-        if end > self.active.prewritten {
+        self.average_batch_bytes = (self.average_batch_bytes * (AVERAGED_BATCHES - 1) + frames) / AVERAGED_BATCHES;
+        if end > self.active.prewritten && self.average_batch_bytes < LARGE_BATCH_BYTES {
             let ahead = (end + PREWRITE_BYTES).min(self.active.capacity);
             if frames < SMALL_BATCH_BYTES {
                 self.active.file.zero_page_by_page(end..ahead)?;
@@ -317,6 +327,10 @@ impl Writer {
                 self.buffer.resize((ahead - self.active.at) as usize, 0);
             }
             self.active.prewritten = ahead;
+        } else if end / PAGE_BYTES > self.active.at / PAGE_BYTES {
+            // In a recycled segment that is no longer cached, Linux would first read the rest of the last page from the disk.
+            let page_end = end.next_multiple_of(PAGE_BYTES).min(self.active.capacity);
+            self.buffer.resize((page_end - self.active.at) as usize, 0);
         }
         let file = &self.active.file;
         let disk = &self.options.disk;
