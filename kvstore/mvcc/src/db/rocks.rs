@@ -10,8 +10,10 @@ use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Env,
     FlushOptions, LogLevel, Options, ReadOptions, ReadTier, WriteBatch,
 };
+use std::hash::{BuildHasher, RandomState};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 /// Memtable of one column family, bytes. Small: an idle store should not hold memory.
@@ -102,6 +104,16 @@ fn data_write_buffer_bytes(stored: u64) -> usize {
         .clamp(WRITE_BUFFER_BYTES, DATA_WRITE_BUFFER_BYTES_MAX)
 }
 
+/// Returns the size of a memtable, changed by up to an eighth in a way that is random for each process.
+///
+/// All members apply the same rows. With equal memtables they would flush at the same moment, and no quorum would have a
+/// free disk.
+fn staggered(bytes: usize) -> usize {
+    const STEPS: usize = 64;
+    static STEP: LazyLock<usize> = LazyLock::new(|| RandomState::new().hash_one(0) as usize % (STEPS + 1));
+    bytes - bytes / 8 + bytes / 4 / STEPS * *STEP
+}
+
 pub(super) fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
@@ -163,7 +175,7 @@ fn descriptors(cache_bytes: usize) -> impl Iterator<Item = ColumnFamilyDescripto
         } else {
             WRITE_BUFFER_BYTES
         };
-        cf.set_write_buffer_size(buffer);
+        cf.set_write_buffer_size(staggered(buffer));
         cf.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
         cf.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_FILES);
         cf.set_level_zero_stop_writes_trigger(L0_STOP_FILES);
@@ -368,7 +380,7 @@ impl Rocks {
         let before = self.data_write_buffer_bytes.load(Ordering::Relaxed);
         // It writes down every change of its options.
         if wanted.abs_diff(before) * 4 > before {
-            let value = wanted.to_string();
+            let value = staggered(wanted).to_string();
             self.damage
                 .check(self.db.set_options_cf(data, &[("write_buffer_size", value.as_str())]))?;
             self.data_write_buffer_bytes.store(wanted, Ordering::Relaxed);
