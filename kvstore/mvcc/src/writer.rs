@@ -1,7 +1,7 @@
 //! Executes changes: one batch of log entries, written to RocksDB in one piece.
 
 use crate::counts::Commit;
-use crate::db::{Batch, Db, KeyMeta, WrittenPoint};
+use crate::db::{Batch, Db, KeyMeta, ValueCacheChanges, WrittenPoint};
 use crate::events::{Event, RevisionEvents};
 use crate::index::NewVersion;
 use crate::keyrange::{End, KeyRange};
@@ -31,8 +31,8 @@ pub struct Writer<'a> {
     pub batch: Batch<'a>,
     /// The state before the batch.
     before: WrittenPoint,
-    /// Where each record is encoded.
-    record: Vec<u8>,
+    /// What the batch changes in the value cache. Until it is published, its own commands read from its events.
+    cache_changes: ValueCacheChanges,
     /// Finished revisions of the batch.
     finished: Vec<RevisionEvents>,
     /// Changes of the command under way.
@@ -65,7 +65,7 @@ impl<'a> Writer<'a> {
             },
             state,
             batch: db.batch_with_capacity(expected_bytes)?,
-            record: Vec::new(),
+            cache_changes: ValueCacheChanges::with_capacity(expected_bytes),
             finished: Vec::new(),
             changes: Vec::new(),
             revoked: None,
@@ -173,9 +173,8 @@ impl<'a> Writer<'a> {
 
         self.record(Version { rev, tombstone: false }, kv, previous);
         if let Some(replaced) = changed.previous {
-            self.db.value_cache().mark_replaced(replaced.rev);
+            self.cache_changes.mark_replaced(replaced.rev);
         }
-        self.db.value_cache().insert(rev, &self.record);
         true
     }
 
@@ -189,7 +188,7 @@ impl<'a> Writer<'a> {
             Some(deleted)
         });
         let Some(deleted) = deleted else { return false };
-        self.db.value_cache().mark_replaced(deleted.rev);
+        self.cache_changes.mark_replaced(deleted.rev);
         let previous = if deleted.rev.main == rev.main {
             self.before(&key, rev.main)
         } else {
@@ -223,9 +222,11 @@ impl<'a> Writer<'a> {
     }
 
     fn record(&mut self, version: Version, kv: KeyValue, previous: Option<Version>) {
-        let record = &mut self.record;
-        record.clear();
-        kv.encode_raw(record);
+        let record = if version.tombstone {
+            &kv.encode_to_vec()
+        } else {
+            self.cache_changes.add(version.rev, |records| kv.encode_raw(records))
+        };
         let meta = KeyMeta {
             create: kv.create_revision,
             version: kv.version,
@@ -266,6 +267,7 @@ impl<'a> Writer<'a> {
             self.batch.set_meta(meta::REVISION, &stored.to_le_bytes());
         }
         store.counters.count_applied(&self.finished);
+        self.db.value_cache().apply(&self.cache_changes);
         let events: Vec<_> = self.finished.into_iter().map(RevisionEvents::weighed).collect();
         let queue = self.db.write_queue();
         if store.queues_writes.load(Ordering::Acquire) || !queue.is_empty() {

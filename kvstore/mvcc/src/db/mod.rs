@@ -24,7 +24,7 @@ pub use damage::is_damage;
 pub use folder::Folder;
 pub use memory::MemoryDisk;
 pub use rows::{KeyMeta, split_version_key};
-pub use value_cache::{ValueCache, ValueCacheUsage, cached_bytes};
+pub use value_cache::{ValueCache, ValueCacheChanges, ValueCacheUsage, cached_bytes};
 pub use write_queue::{QueuedWrites, WriteQueue, WrittenPoint};
 
 use crate::read::missing;

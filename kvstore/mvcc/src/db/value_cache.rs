@@ -7,12 +7,13 @@
 
 use crate::revision::Rev;
 use hashbrown::HashTable;
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockWriteGuard};
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// The number of tables. Each has its own lock and an equal share of the limit, and grows without stopping the others.
-const SHARDS: usize = 64;
+const SHARDS: usize = u64::BITS as usize;
 /// The share of a table that one record takes, with the table's free places.
 const TABLE_BYTES_PER_RECORD: usize = 64;
 /// An eviction passes over at most this many records that were read lately.
@@ -23,6 +24,8 @@ const REPLACED_RECORDS_MAX: usize = 8192;
 const LIMIT_BYTES_PER_REPLACED_RECORD: usize = 16 << 10;
 /// The most replaced records that leave a table together. The processor then waits for their memory at the same time.
 const REMOVED_TOGETHER_MAX: usize = 16;
+/// The most changes whose tables are locked together.
+const CHANGED_TOGETHER_MAX: usize = 16;
 
 /// The size and the limit of a value cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +46,51 @@ struct CachedRecord {
     record: Box<[u8]>,
 }
 
+/// The records that one batch of apply has written and replaced, in the order of the changes.
+///
+/// Each change writes to memory that the processor has not cached, and each operation on a lock waits for all earlier writes.
+/// So the changes are collected, and made in groups with no such operation in between.
+#[derive(Default)]
+pub struct ValueCacheChanges {
+    /// The added records, one after another.
+    records: Vec<u8>,
+    added: Vec<(Rev, Range<usize>)>,
+    replaced: Vec<Rev>,
+}
+
+impl ValueCacheChanges {
+    /// Returns no changes, with room for records of this many bytes.
+    pub fn with_capacity(record_bytes: usize) -> ValueCacheChanges {
+        ValueCacheChanges {
+            records: Vec::with_capacity(record_bytes),
+            ..ValueCacheChanges::default()
+        }
+    }
+
+    /// Adds the record that `encode` appends to its argument, and returns it.
+    pub fn add(&mut self, rev: Rev, encode: impl FnOnce(&mut Vec<u8>)) -> &[u8] {
+        let start = self.records.len();
+        encode(&mut self.records);
+        self.added.push((rev, start..self.records.len()));
+        &self.records[start..]
+    }
+
+    /// Notes that a key has got a later version. The record leaves when some more have been replaced.
+    pub fn mark_replaced(&mut self, rev: Rev) {
+        self.replaced.push(rev);
+    }
+}
+
 impl CachedRecord {
+    fn new(rev: Rev, record: &[u8]) -> CachedRecord {
+        CachedRecord {
+            main: rev.main,
+            sub: rev.sub,
+            was_read: AtomicBool::new(false),
+            record: record.into(),
+        }
+    }
+
     fn rev(&self) -> Rev {
         Rev::new(self.main, self.sub)
     }
@@ -96,10 +143,14 @@ fn hash(rev: Rev) -> u64 {
     scramble(scramble(rev.main as u64) ^ u64::from(rev.sub))
 }
 
+fn shard_number(hash: u64) -> usize {
+    // The table uses the lowest bits and the highest seven.
+    (hash >> 40) as usize % SHARDS
+}
+
 impl ValueCache {
     fn shard(&self, hash: u64) -> &RwLock<Shard> {
-        // The table uses the lowest bits and the highest seven.
-        &self.shards[(hash >> 40) as usize % SHARDS].0
+        &self.shards[shard_number(hash)].0
     }
 
     pub fn limit_bytes(&self) -> usize {
@@ -175,45 +226,43 @@ impl ValueCache {
     }
 
     fn add(&self, rev: Rev, record: &[u8], may_evict: bool) {
-        if !self.accepts(record.len()) {
-            return;
-        }
-        let needed_bytes = cached_bytes(record.len());
-        let cached = CachedRecord {
-            main: rev.main,
-            sub: rev.sub,
-            was_read: AtomicBool::new(false),
-            record: record.into(),
-        };
-        let record_hash = hash(rev);
-        let mut shard = self.shard(record_hash).write();
-        if shard.records.find(record_hash, |other| other.rev() == rev).is_some() {
-            return;
-        }
-        if may_evict {
-            shard.make_room(needed_bytes);
-        }
-        if shard.has_room(needed_bytes) {
-            shard.bytes += needed_bytes;
-            shard
-                .records
-                .insert_unique(record_hash, cached, |other| hash(other.rev()));
+        if self.accepts(record.len()) {
+            let cached = CachedRecord::new(rev, record);
+            self.shard(hash(rev)).write().add(cached, may_evict);
         }
     }
 
-    /// Notes that a key has got a later version. The record leaves when some more have been replaced.
-    pub fn mark_replaced(&self, rev: Rev) {
-        let mut shard = self.shard(hash(rev)).write();
-        let kept_max = (shard.limit_bytes / LIMIT_BYTES_PER_REPLACED_RECORD).min(REPLACED_RECORDS_MAX / SHARDS);
-        shard.replaced.push_back(rev);
-        if shard.replaced.len() <= kept_max {
-            return;
-        }
-        let kept = kept_max - (kept_max / 8).min(REMOVED_TOGETHER_MAX);
-        while shard.replaced.len() > kept
-            && let Some(oldest) = shard.replaced.pop_front()
-        {
-            shard.remove(oldest);
+    /// Makes the changes of a batch. The added records evict others if they need their room.
+    pub fn apply(&self, changes: &ValueCacheChanges) {
+        // In this order, because a batch may replace a record of its own.
+        self.change_in_groups(
+            &changes.added,
+            |(rev, _)| *rev,
+            |shard, (rev, range)| {
+                if self.accepts(range.len()) {
+                    shard.add(CachedRecord::new(*rev, &changes.records[range.clone()]), true);
+                }
+            },
+        );
+        self.change_in_groups(&changes.replaced, |rev| *rev, |shard, rev| shard.mark_replaced(*rev));
+    }
+
+    /// Calls `change` for each item in turn, with the shard of its revision.
+    fn change_in_groups<T>(&self, items: &[T], rev_of: impl Fn(&T) -> Rev, change: impl Fn(&mut Shard, &T)) {
+        let shard_bit = |item: &T| 1_u64 << shard_number(hash(rev_of(item)));
+        for group in items.chunks(CHANGED_TOGETHER_MAX) {
+            let needed = group.iter().fold(0, |bits, item| bits | shard_bit(item));
+            // Locks are taken in ascending order, so two callers cannot wait for each other.
+            let mut locked: Vec<RwLockWriteGuard<'_, Shard>> = Vec::with_capacity(group.len());
+            let mut unlocked = needed;
+            while unlocked != 0 {
+                locked.push(self.shards[unlocked.trailing_zeros() as usize].0.write());
+                unlocked &= unlocked - 1;
+            }
+            for item in group {
+                let position = (needed & (shard_bit(item) - 1)).count_ones() as usize;
+                change(&mut locked[position], item);
+            }
         }
     }
 
@@ -223,6 +272,37 @@ impl ValueCache {
 }
 
 impl Shard {
+    fn add(&mut self, cached: CachedRecord, may_evict: bool) {
+        let rev = cached.rev();
+        let record_hash = hash(rev);
+        let needed_bytes = cached_bytes(cached.record.len());
+        if self.records.find(record_hash, |other| other.rev() == rev).is_some() {
+            return;
+        }
+        if may_evict {
+            self.make_room(needed_bytes);
+        }
+        if self.has_room(needed_bytes) {
+            self.bytes += needed_bytes;
+            self.records
+                .insert_unique(record_hash, cached, |other| hash(other.rev()));
+        }
+    }
+
+    fn mark_replaced(&mut self, rev: Rev) {
+        let kept_max = (self.limit_bytes / LIMIT_BYTES_PER_REPLACED_RECORD).min(REPLACED_RECORDS_MAX / SHARDS);
+        self.replaced.push_back(rev);
+        if self.replaced.len() <= kept_max {
+            return;
+        }
+        let kept = kept_max - (kept_max / 8).min(REMOVED_TOGETHER_MAX);
+        while self.replaced.len() > kept
+            && let Some(oldest) = self.replaced.pop_front()
+        {
+            self.remove(oldest);
+        }
+    }
+
     fn remove(&mut self, rev: Rev) {
         if let Ok(entry) = self.records.find_entry(hash(rev), |cached| cached.rev() == rev) {
             let (removed, _) = entry.remove();
@@ -281,6 +361,12 @@ mod tests {
         cache
     }
 
+    fn mark_replaced(cache: &ValueCache, rev: Rev) {
+        let mut changes = ValueCacheChanges::default();
+        changes.mark_replaced(rev);
+        cache.apply(&changes);
+    }
+
     fn record_of(rev: Rev) -> Vec<u8> {
         format!("{rev:?}").repeat(rev.main as usize % 20).into_bytes()
     }
@@ -297,7 +383,7 @@ mod tests {
                 match operation {
                     0 | 1 => cache.insert(rev, &record_of(rev)),
                     2 => cache.insert_if_room(rev, &record_of(rev)),
-                    3 => cache.mark_replaced(rev),
+                    3 => mark_replaced(&cache, rev),
                     4 if main < 10 => cache.set_limit_bytes(main as usize * 10_000),
                     _ => {}
                 }
@@ -307,6 +393,36 @@ mod tests {
             cache.set_limit_bytes(0);
             prop_assert_eq!(cache.usage(), ValueCacheUsage::default());
         }
+    }
+
+    #[test]
+    fn every_record_of_a_batch_is_found_whatever_its_size() {
+        for size in [0, 1, CHANGED_TOGETHER_MAX - 1, CHANGED_TOGETHER_MAX + 1, 1000] {
+            let cache = cache_of(1 << 30);
+            let revisions = || (0..size as u32).map(|number| Rev::new(i64::from(number / 3), number % 3));
+            let mut changes = ValueCacheChanges::default();
+            for rev in revisions() {
+                assert_eq!(
+                    changes.add(rev, |records| records.extend(record_of(rev))),
+                    record_of(rev)
+                );
+            }
+            cache.apply(&changes);
+            assert_eq!(cache.usage().records, size);
+            assert!(revisions().all(|rev| cache.get(rev) == Some(record_of(rev))));
+        }
+    }
+
+    #[test]
+    fn records_that_their_own_batch_has_replaced_leave_too() {
+        let cache = cache_of(1 << 20);
+        let mut changes = ValueCacheChanges::default();
+        for main in 0..1000 {
+            changes.add(Rev::new(main, 0), |records| records.push(1));
+            changes.mark_replaced(Rev::new(main, 0));
+        }
+        cache.apply(&changes);
+        assert!(cache.usage().records <= SHARDS);
     }
 
     #[test]
@@ -332,7 +448,7 @@ mod tests {
             let cache = cache_of(limit_bytes);
             for number in 0..REPLACEMENTS {
                 cache.insert(revision(number), b"value");
-                cache.mark_replaced(revision(number));
+                mark_replaced(&cache, revision(number));
                 assert!(cache.contains(revision(number)));
             }
             let kept = cache.usage().records;
