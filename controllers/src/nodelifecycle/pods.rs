@@ -51,7 +51,8 @@ pub async fn run(ctx: Context) {
         }
     });
     let handler = marker.clone();
-    pods.on_event(move |event| {
+    // The pods of the first list are found through their lost nodes.
+    pods.on_event_once_synced(move |event| {
         if handler.is_due(event.object()) {
             handler.queue.add(key(&event.object().metadata));
         }

@@ -25,6 +25,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 /// While the other tasks of the runtime take so long for one turn each, the backlog rests after each item.
 const BUSY_PASS: Duration = Duration::from_millis(20);
 const BACKLOG_REST: Duration = Duration::from_millis(100);
+/// A new backlog first rests once for each so many items, and at most for [`BACKLOG_FIRST_REST_MAX`].
+const BACKLOG_ITEMS_PER_FIRST_REST: usize = 1000;
+const BACKLOG_FIRST_REST_MAX: Duration = Duration::from_secs(1);
 
 /// When to come again, or why it failed.
 type Outcome = Result<Option<Duration>, String>;
@@ -253,12 +256,17 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
 
     /// Lets what is added from now on overtake the items that wait, except the urgent ones. A controller that starts has
     /// every object in its queue, and nearly all of them need nothing.
+    ///
+    /// Thousands of deferred items begin up to a second later. They would fill the processors, and an urgent change has
+    /// to pass through several controllers and the scheduler.
     pub fn defer_waiting(&self, is_urgent: impl Fn(&T) -> bool) {
         let s = &mut *self.inner.state.lock();
         let deferred: VecDeque<T>;
         (s.queue, deferred) = s.queue.drain(..).partition(is_urgent);
         s.backlog.extend(deferred.iter().cloned());
         s.backlog_order.extend(deferred);
+        let rests = u32::try_from(s.backlog.len() / BACKLOG_ITEMS_PER_FIRST_REST).unwrap_or(u32::MAX);
+        s.backlog_due = Instant::now() + (BACKLOG_REST * rests).min(BACKLOG_FIRST_REST_MAX);
         s.defers = true;
     }
 
@@ -545,6 +553,23 @@ mod tests {
             order.extend(queue.get().await);
         }
         assert_eq!(order, [0, 6, 1, 9, 2, 4, 3, 5]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_long_backlog_lets_the_urgent_items_begin_alone() {
+        for (item_count, rest_milliseconds) in [(999, 0), (3500, 300), (50_000, 1000)] {
+            let queue = WorkQueue::new("test");
+            (0..item_count).for_each(|item| queue.add(item));
+            let deferred_at = Instant::now();
+            queue.defer_waiting(|item| *item == 7);
+            queue.add(8);
+            let mut times = HashMap::new();
+            while !queue.is_empty() {
+                times.insert(queue.get().await.unwrap(), deferred_at.elapsed().as_millis());
+            }
+            assert_eq!(times.len(), item_count);
+            assert_eq!([times[&7], times[&8], times[&0]], [0, 0, rest_milliseconds]);
+        }
     }
 
     #[tokio::test(start_paused = true)]
