@@ -10,6 +10,7 @@ mod cluster;
 mod compare;
 mod etcdctl;
 mod failures;
+mod flushes;
 mod goclient;
 mod kube;
 mod limits;
