@@ -3,8 +3,7 @@
 //! - A request builds and drops trees of thousands of small blocks. mimalloc fills the gaps between long-lived objects with
 //!   them, and each gap misses the processor's caches. So a thread first takes the blocks that it has just freed.
 //! - mimalloc uses huge pages, in which an untouched byte is resident too. Buffers, of which each connection has several
-//!   and uses little, come from the system's allocator. That is slow, so a thread reuses the shorter ones too: each request
-//!   needs some for its state and its response.
+//!   and uses little, come from the system's allocator.
 //!
 //! Invariant: the layout alone decides where a block comes from.
 
@@ -23,15 +22,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The step between the sizes of small blocks, and their alignment.
 const STEP: usize = 16;
-/// The small classes reach 2 KiB, which covers the stored form of most objects.
-const SMALL_CLASSES: usize = 128;
-const SMALL_BYTES_MAX: usize = SMALL_CLASSES * STEP;
-/// The step between the sizes of the classes above them, and the size of the last.
-const MEDIUM_STEP: usize = 256;
-const MEDIUM_BYTES_MAX: usize = 16 << 10;
-const CLASSES: usize = SMALL_CLASSES + (MEDIUM_BYTES_MAX - SMALL_BYTES_MAX) / MEDIUM_STEP;
+/// The classes reach 2 KiB, which covers the stored form of most objects.
+const CLASSES: usize = 128;
 /// A thread that holds more gives all of them back.
-const FREED_BYTES_MAX: usize = 1536 << 10;
+const FREED_BYTES_MAX: usize = 1 << 20;
 const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
 
 /// Gives the system's allocator one arena for each processor. Call it before any thread starts.
@@ -84,59 +78,22 @@ pub struct Allocator;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Source {
-    /// A class of blocks that a thread reuses.
-    Class(usize),
+    Small(usize),
     System,
     Mimalloc,
 }
 
 fn source(size: usize, align: usize) -> Source {
     match size.wrapping_sub(1) / STEP {
-        class @ ..SMALL_CLASSES if align <= STEP => Source::Class(class),
-        _ if align <= STEP && (SMALL_BYTES_MAX + 1..=MEDIUM_BYTES_MAX).contains(&size) => {
-            Source::Class(SMALL_CLASSES + (size - SMALL_BYTES_MAX - 1) / MEDIUM_STEP)
-        }
+        class @ ..CLASSES if align <= STEP => Source::Small(class),
         _ if BUFFER_BYTES.contains(&size) => Source::System,
         _ => Source::Mimalloc,
     }
 }
 
 fn layout_of(class: usize) -> Layout {
-    let size = match class.checked_sub(SMALL_CLASSES) {
-        None => (class + 1) * STEP,
-        Some(medium_class) => SMALL_BYTES_MAX + (medium_class + 1) * MEDIUM_STEP,
-    };
     // SAFETY: the alignment is a power of two, and the size is small.
-    unsafe { Layout::from_size_align_unchecked(size, STEP) }
-}
-
-fn is_buffer(class: usize) -> bool {
-    BUFFER_BYTES.contains(&layout_of(class).size())
-}
-
-/// Returns a new block of a class, or null.
-fn allocate_block(class: usize) -> *mut u8 {
-    // SAFETY: no class has the size zero.
-    unsafe {
-        if is_buffer(class) {
-            System.alloc(layout_of(class))
-        } else {
-            MiMalloc.alloc(layout_of(class))
-        }
-    }
-}
-
-/// # Safety
-/// `block` was allocated for `class`, and nobody uses it any more.
-unsafe fn free_block(class: usize, block: *mut u8) {
-    // SAFETY: the class decides which allocator has made it.
-    unsafe {
-        if is_buffer(class) {
-            System.dealloc(block, layout_of(class));
-        } else {
-            MiMalloc.dealloc(block, layout_of(class));
-        }
-    }
+    unsafe { Layout::from_size_align_unchecked((class + 1) * STEP, STEP) }
 }
 
 /// A stack of free blocks for each class. Each block begins with the address of the next.
@@ -178,7 +135,7 @@ impl Freed {
     }
 
     /// # Safety
-    /// `block` was allocated for `class`, and nobody uses it any more.
+    /// mimalloc has made `block` with the layout of `class`, and nobody uses it any more.
     unsafe fn push(&self, class: usize, block: *mut u8) {
         // SAFETY: every class has the size and the alignment for an address.
         unsafe { block.cast::<*mut u8>().write(self.tops[class].replace(block)) };
@@ -194,7 +151,7 @@ impl Freed {
         for class in 0..CLASSES {
             while let Some(block) = self.pop(class) {
                 // SAFETY: by the contract of `push`.
-                unsafe { free_block(class, block) };
+                unsafe { MiMalloc.dealloc(block, layout_of(class)) };
             }
         }
     }
@@ -211,9 +168,9 @@ impl Drop for Freed {
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match source(layout.size(), layout.align()) {
-            Source::Class(class) => match FREED.try_with(|freed| freed.pop(class)) {
+            Source::Small(class) => match FREED.try_with(|freed| freed.pop(class)) {
                 Ok(Some(block)) => block,
-                _ => allocate_block(class),
+                _ => unsafe { MiMalloc.alloc(layout_of(class)) },
             },
             Source::System => unsafe { System.alloc(layout) },
             Source::Mimalloc => unsafe { MiMalloc.alloc(layout) },
@@ -222,8 +179,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         match source(layout.size(), layout.align()) {
-            Source::Class(class) if is_buffer(class) => unsafe { System.alloc_zeroed(layout_of(class)) },
-            Source::Class(class) => unsafe { MiMalloc.alloc_zeroed(layout_of(class)) },
+            Source::Small(class) => unsafe { MiMalloc.alloc_zeroed(layout_of(class)) },
             Source::System => unsafe { System.alloc_zeroed(layout) },
             Source::Mimalloc => unsafe { MiMalloc.alloc_zeroed(layout) },
         }
@@ -232,9 +188,9 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         match source(layout.size(), layout.align()) {
             // A thread that is ending has no stacks.
-            Source::Class(class) => FREED
+            Source::Small(class) => FREED
                 .try_with(|freed| unsafe { freed.push(class, block) })
-                .unwrap_or_else(|_| unsafe { free_block(class, block) }),
+                .unwrap_or_else(|_| unsafe { MiMalloc.dealloc(block, layout_of(class)) }),
             Source::System => unsafe { System.dealloc(block, layout) },
             Source::Mimalloc => unsafe { MiMalloc.dealloc(block, layout) },
         }
@@ -266,13 +222,7 @@ mod tests {
 
     #[test]
     fn bytes_survive_every_move_between_sizes_and_threads() {
-        let edges = [
-            STEP,
-            SMALL_BYTES_MAX,
-            *BUFFER_BYTES.start(),
-            MEDIUM_BYTES_MAX,
-            *BUFFER_BYTES.end(),
-        ];
+        let edges = [STEP, STEP * CLASSES, *BUFFER_BYTES.start(), *BUFFER_BYTES.end()];
         let sizes = edges.map(|edge| [edge - 1, edge, edge + 1]).concat();
         let pairs = Vec::from_iter(sizes.iter().flat_map(|from| sizes.iter().map(move |to| (*from, *to))));
         let blocks = Vec::from_iter(pairs.iter().zip(1..=u8::MAX).map(|((from, _), byte)| vec![byte; *from]));
@@ -287,18 +237,6 @@ mod tests {
         })
         .join()
         .unwrap();
-    }
-
-    #[test]
-    fn every_size_gets_the_smallest_class_that_holds_it() {
-        for size in 1..=MEDIUM_BYTES_MAX {
-            let Source::Class(class) = source(size, STEP) else {
-                panic!("{size} has no class");
-            };
-            assert!(class < CLASSES && size <= layout_of(class).size(), "{size}");
-            assert!(class == 0 || layout_of(class - 1).size() < size, "{size}");
-        }
-        assert!(source(MEDIUM_BYTES_MAX + 1, STEP) == Source::System);
     }
 
     #[test]
