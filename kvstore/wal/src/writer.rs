@@ -16,7 +16,7 @@ const BUFFER_KEEP_BYTES: usize = 1 << 20;
 const SMALL_BATCH_BYTES: u64 = 8 << 10;
 /// While batches average this size, zeros ahead would double what the disk writes, and spare only a few syncs the journal.
 const LARGE_BATCH_BYTES: u64 = 32 << 10;
-/// The average size of a batch follows about so many of the last ones.
+/// The number of recent batches that make up most of their average size. Each new one has a sixteenth of the weight.
 const AVERAGED_BATCHES: u64 = 16;
 /// The unit in which the kernel reads and writes a file.
 const PAGE_BYTES: u64 = 4096;

@@ -1,7 +1,7 @@
 //! The zeros that the log writes ahead in a fresh segment.
 #![allow(clippy::unwrap_used)]
 mod common;
-use common::{append, entry, folder, options, read_all, wait};
+use common::{append, entry, options, read_all, wait};
 use keelson_wal::{Disk, OsDisk, PREWRITE_BYTES, Wal};
 use std::fs::File;
 use std::io;
@@ -33,7 +33,7 @@ impl Disk for CountingDisk {
 
 #[test]
 fn large_batches_are_written_once_and_smaller_ones_get_zeros_ahead_again() {
-    let directory = folder();
+    let directory = tempfile::tempdir().unwrap();
     let disk = Arc::new(CountingDisk::default());
     let open = || {
         let mut options = options(directory.path());
@@ -64,7 +64,7 @@ fn large_batches_are_written_once_and_smaller_ones_get_zeros_ahead_again() {
 
 #[test]
 fn a_batch_that_begins_a_page_of_a_recycled_segment_fills_it() {
-    let directory = folder();
+    let directory = tempfile::tempdir().unwrap();
     let disk = Arc::new(CountingDisk::default());
     let mut options = options(directory.path());
     options.segment_bytes = 64 << 10;

@@ -25,8 +25,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 /// While the other tasks of the runtime take so long for one turn each, the backlog rests after each item.
 const BUSY_PASS: Duration = Duration::from_millis(20);
 const BACKLOG_REST: Duration = Duration::from_millis(100);
-/// A new backlog first rests once for each so many items, and at most for [`BACKLOG_FIRST_REST_MAX`].
+/// The number of deferred items that delays the start of a new backlog by one [`BACKLOG_REST`].
 const BACKLOG_ITEMS_PER_FIRST_REST: usize = 1000;
+/// The longest delay before a new backlog starts.
 const BACKLOG_FIRST_REST_MAX: Duration = Duration::from_secs(1);
 
 /// When to come again, or why it failed.
