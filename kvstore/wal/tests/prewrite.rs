@@ -1,7 +1,7 @@
 //! The zeros that the log writes ahead in a fresh segment.
 #![allow(clippy::unwrap_used)]
 mod common;
-use common::{append, entry, options, read_all, wait};
+use common::{append, copy_dir, entry, options, read_all, wait};
 use keelson_wal::{Disk, OsDisk, PREWRITE_BYTES, Wal};
 use std::fs::File;
 use std::io;
@@ -79,4 +79,12 @@ fn a_batch_that_begins_a_page_of_a_recycled_segment_fills_it() {
     }
     assert!(wal.stats().recycled_segments > 5);
     assert_eq!(disk.partial_pages.load(Ordering::Relaxed), 0);
+
+    // A crash leaves the last frame, then zeros, and then the frames of the segment's earlier use.
+    let crashed = tempfile::tempdir().unwrap();
+    copy_dir(directory.path(), crashed.path());
+    let mut options = common::options(crashed.path());
+    options.segment_bytes = 64 << 10;
+    let unpurged: Vec<_> = (951..1000).map(|index| entry(1, index, 1000)).collect();
+    assert!(read_all(&Wal::open(options).unwrap()) == unpurged);
 }

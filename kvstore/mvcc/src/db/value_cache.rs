@@ -13,6 +13,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// The number of tables. Each has its own lock and an equal share of the limit, and grows without stopping the others.
+/// A set of them is a `u64`, with one bit for each.
 const SHARDS: usize = u64::BITS as usize;
 /// The share of a table that one record takes, with the table's free places.
 const TABLE_BYTES_PER_RECORD: usize = 64;
