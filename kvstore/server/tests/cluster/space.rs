@@ -1,5 +1,6 @@
 //! A store that is full, on three members.
 
+use crate::common::files;
 use crate::common::requests::delete;
 use crate::fixture::*;
 use keelson_proto::etcdserverpb as pb;
@@ -13,7 +14,8 @@ fn small(options: &mut keelson_kvstore::Options) {
 #[tokio::test]
 async fn a_full_store_refuses_writes_everywhere_until_there_is_room_and_the_alarm_is_off() {
     let cluster = Cluster::start(3, small).await;
-    let value = "v".repeat(256 << 10);
+    // The quota counts compressed tables, so a value that compresses would fill it only if no flush came first.
+    let value: Vec<u8> = (0..256).flat_map(files::value).collect();
     let full = (
         Code::ResourceExhausted,
         "etcdserver: mvcc: database space exceeded".to_owned(),
