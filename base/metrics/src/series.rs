@@ -3,12 +3,10 @@
 use crate::owner::{Account, Owner};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The number of series in one family. At this limit, the tenant that has the most loses one for each new one.
 pub const SERIES_MAX: usize = 10_000;
-/// The number of positions that a table remembers. Few series of a family are busy at the same time.
-const HINTS: usize = 64;
 
 /// An instrument with the values of its labels.
 pub(crate) struct Series<I> {
@@ -23,8 +21,6 @@ pub(crate) struct Series<I> {
 pub(crate) struct SeriesTable<I> {
     /// Sorted by label values.
     series: Vec<Series<I>>,
-    /// For each hash of label values, the position where such a series was found last. It may be outdated.
-    hints: [AtomicU16; HINTS],
     /// The number of series of each account that has any.
     counts: HashMap<Account, usize>,
 }
@@ -33,7 +29,6 @@ impl<I> SeriesTable<I> {
     pub fn new() -> Self {
         SeriesTable {
             series: Vec::new(),
-            hints: [const { AtomicU16::new(0) }; HINTS],
             counts: HashMap::new(),
         }
     }
@@ -47,21 +42,9 @@ impl<I> SeriesTable<I> {
         self.series.binary_search_by(compare)
     }
 
-    /// Returns the series that has these values. A busy one needs no search, whose steps would each miss the processor's caches.
-    fn find(&self, values: &[&str]) -> Option<&Series<I>> {
-        let hint = &self.hints[hint_number(values)];
-        let has_values = |series: &&Series<I>| series.values.iter().map(|value| &**value).eq(values.iter().copied());
-        let hinted = self.series.get(usize::from(hint.load(Ordering::Relaxed)));
-        hinted.filter(has_values).or_else(|| {
-            let position = self.search(values).ok()?;
-            hint.store(u16::try_from(position).unwrap_or(0), Ordering::Relaxed);
-            self.series.get(position)
-        })
-    }
-
     /// Returns the instrument of a series, and notes that `user` uses it.
     pub fn get(&self, user: Owner, values: &[&str]) -> Option<Arc<I>> {
-        let series = self.find(values)?;
+        let series = &self.series[self.search(values).ok()?];
         if series.account.owner != user && !series.is_shared.load(Ordering::Relaxed) {
             series.is_shared.store(true, Ordering::Relaxed);
         }
@@ -120,15 +103,6 @@ impl<I> SeriesTable<I> {
     }
 }
 
-/// Hashes label values by their lengths and last bytes. Values that collide only cost a search.
-fn hint_number(values: &[&str]) -> usize {
-    let hash = values.iter().fold(0_u64, |hash, value| {
-        let last_byte = value.bytes().next_back().unwrap_or(0);
-        (hash.rotate_left(16) ^ (value.len() as u64) << 8 ^ u64::from(last_byte)).wrapping_mul(0x9E37_79B9_7F4A_7C15)
-    });
-    (hash >> (u64::BITS - HINTS.ilog2())) as usize
-}
-
 /// Counts one series less for `account`.
 fn release(counts: &mut HashMap<Account, usize>, account: Account) {
     match counts.get_mut(&account) {
@@ -147,25 +121,6 @@ mod tests {
             let name = format!("{tenant}-{number:05}");
             family.with_owner(Owner::tenant(tenant), &[&name, code]).inc();
         }
-    }
-
-    #[test]
-    fn a_series_is_found_after_others_have_moved_it_or_taken_its_hint() {
-        let registry = Registry::default();
-        let family = registry.counters("a_total", "A.", &["name"]);
-        let count = |name: &str| family.with_owner(Owner::CLUSTER, &[name]).inc();
-        // All have the same hint, and each new one comes first.
-        let names = ["d-x", "c-x", "b-x", "a-x"];
-        for known in 1..=names.len() {
-            names[..known].iter().for_each(|name| count(name));
-        }
-        family.retain(&|values| &*values[0] != "a-x");
-        count("b-x");
-        let page = registry.render();
-        for (name, expected) in [("d-x", 4), ("c-x", 3), ("b-x", 3)] {
-            assert!(page.contains(&format!("name=\"{name}\"}} {expected}\n")), "{page}");
-        }
-        assert!(!page.contains("a-x"));
     }
 
     #[test]
