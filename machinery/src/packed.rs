@@ -4,14 +4,12 @@
 //! another when many have compressed badly. A dictionary lives as long as a value that needs it.
 
 mod dictionary;
-mod originals;
 
 use bytes::Bytes;
 use dictionary::NewestValues;
-use originals::Originals;
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::Arc;
 use zstd::zstd_safe::{CCtx, CDict, DCtx, DDict, compress_bound};
 
 /// Smaller values save too little, and larger ones are rarely alike.
@@ -36,31 +34,7 @@ thread_local! {
 pub struct Packed {
     bytes: Bytes,
     len: usize,
-    unpacker: Option<Arc<Unpacker>>,
-}
-
-/// The state that the values of one dictionary share, and from which they get their original bytes back.
-struct Unpacker {
-    dictionary: DDict<'static>,
-    /// They belong to the packer, and end with it.
-    originals: Weak<Mutex<Originals>>,
-}
-
-impl Unpacker {
-    fn unpack(&self, compressed: &[u8], len: usize) -> Bytes {
-        if let Some(original) = self.kept_original(compressed) {
-            return original;
-        }
-        let mut out = Vec::with_capacity(len);
-        let outcome =
-            DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress_using_ddict(&mut out, compressed, &self.dictionary));
-        // Only corrupt memory can fail here. No bytes are an error to every decoder.
-        outcome.map_or(Bytes::new(), |_| out.into())
-    }
-
-    fn kept_original(&self, compressed: &[u8]) -> Option<Bytes> {
-        self.originals.upgrade()?.lock().ok()?.find(compressed)
-    }
+    dictionary: Option<Arc<DDict<'static>>>,
 }
 
 impl From<Bytes> for Packed {
@@ -68,7 +42,7 @@ impl From<Bytes> for Packed {
         Packed {
             len: bytes.len(),
             bytes,
-            unpacker: None,
+            dictionary: None,
         }
     }
 }
@@ -82,10 +56,14 @@ impl std::fmt::Debug for Packed {
 impl Packed {
     /// The original bytes. That takes about a microsecond for each two kilobytes.
     pub fn unpack(&self) -> Bytes {
-        match &self.unpacker {
-            Some(unpacker) => unpacker.unpack(&self.bytes, self.len),
-            None => self.bytes.clone(),
-        }
+        let Some(dictionary) = &self.dictionary else {
+            return self.bytes.clone();
+        };
+        let mut out = Vec::with_capacity(self.len);
+        let outcome =
+            DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress_using_ddict(&mut out, &self.bytes, dictionary));
+        // Only corrupt memory can fail here. No bytes are an error to every decoder.
+        outcome.map_or(Bytes::new(), |_| out.into())
     }
 
     /// The length of the original.
@@ -111,23 +89,14 @@ pub struct Packer {
     samples: NewestValues<DICTIONARY_BYTES_MAX>,
     /// The last values that compressed badly, shortly before a new dictionary is due.
     examples: NewestValues<EXAMPLE_BYTES_MAX>,
-    dictionary: Option<(CDict<'static>, Arc<Unpacker>)>,
+    dictionary: Option<(CDict<'static>, Arc<DDict<'static>>)>,
     poor_bytes: usize,
-    originals: Option<Arc<Mutex<Originals>>>,
 }
 
 impl Packer {
-    /// Makes a new packer keep its newest values uncompressed too, for values that are read soon after they are packed.
-    pub fn keeping_originals(self) -> Packer {
-        Packer {
-            originals: Some(Arc::default()),
-            ..self
-        }
-    }
-
     /// Compresses `value` if that halves it.
     pub fn pack(&mut self, value: &mut Packed) {
-        if value.unpacker.is_some() || !VALUE_BYTES.contains(&value.len) {
+        if value.dictionary.is_some() || !VALUE_BYTES.contains(&value.len) {
             return;
         }
         let packed = self.compress(&value.bytes);
@@ -141,16 +110,12 @@ impl Packer {
             }
         }
         if let Some(packed) = packed {
-            // A poisoned lock hides the originals from the readers too.
-            if let Some(Ok(mut originals)) = self.originals.as_deref().map(Mutex::lock) {
-                originals.add(&packed.bytes, value.bytes.clone());
-            }
             *value = packed;
         }
     }
 
     fn compress(&self, bytes: &[u8]) -> Option<Packed> {
-        let (compressing, unpacker) = self.dictionary.as_ref()?;
+        let (compressing, decompressing) = self.dictionary.as_ref()?;
         let mut out = Vec::with_capacity(compress_bound(bytes.len()));
         COMPRESSOR
             .with_borrow_mut(|zstd| zstd.compress_using_cdict(&mut out, bytes, compressing))
@@ -158,7 +123,7 @@ impl Packer {
         (out.len() * 2 <= bytes.len()).then(|| Packed {
             bytes: Bytes::copy_from_slice(&out),
             len: bytes.len(),
-            unpacker: Some(unpacker.clone()),
+            dictionary: Some(decompressing.clone()),
         })
     }
 
@@ -168,9 +133,7 @@ impl Packer {
         let content = self.samples.concatenated();
         let examples = std::mem::take(&mut self.examples);
         let content = dictionary::with_coding_tables(&content, &examples, LEVEL).unwrap_or(content);
-        let originals = self.originals.as_ref().map(Arc::downgrade).unwrap_or_default();
-        let unpacker = DDict::try_create(&content).map(|dictionary| Arc::new(Unpacker { dictionary, originals }));
-        self.dictionary = CDict::try_create(&content, LEVEL).zip(unpacker);
+        self.dictionary = CDict::try_create(&content, LEVEL).zip(DDict::try_create(&content).map(Arc::new));
     }
 }
 
@@ -194,32 +157,6 @@ mod tests {
         }
         drop(packer);
         assert!(kept.iter().all(|(original, value)| value.unpack() == original));
-    }
-
-    #[test]
-    fn only_the_newest_values_are_read_without_decompression_and_only_while_their_packer_lives() {
-        for value_bytes in [*VALUE_BYTES.start(), 5000, *VALUE_BYTES.end()] {
-            let kept_count = originals::ORIGINALS_MAX.min(originals::ORIGINAL_BYTES_MAX / value_bytes);
-            let mut packer = Packer::default().keeping_originals();
-            let mut values = Vec::new();
-            for number in 0..POOR_BYTES_PER_DICTIONARY / value_bytes + 2 * kept_count {
-                let original = Bytes::from(format!("{number:value_bytes$}"));
-                let mut value = Packed::from(original.clone());
-                packer.pack(&mut value);
-                values.push((original, value));
-            }
-            values.retain(|(_, value)| value.held_bytes() < value_bytes);
-            for (age, (original, value)) in values.iter().rev().enumerate() {
-                let unpacked = value.unpack();
-                assert_eq!(unpacked, original);
-                assert_eq!(unpacked.as_ptr() == original.as_ptr(), age < kept_count, "{age}");
-            }
-            drop(packer);
-            for (original, value) in &values {
-                assert!(original.is_unique());
-                assert_eq!(value.unpack(), original);
-            }
-        }
     }
 
     /// Too few digits differ in one value for zstd to build a table for them. Only the dictionary's table can halve them.

@@ -78,7 +78,7 @@ async fn follow(cacher: &Cacher, backoff: &mut Backoff) -> End {
     };
     let period = cacher.timing.tick / PROGRESS_PER_TICK;
     let mut tick = tokio::time::interval_at(tokio::time::Instant::now() + period, period);
-    let mut packer = cacher.packer().map(Packer::keeping_originals);
+    let mut packer = cacher.packer();
     loop {
         tokio::select! {
             () = cacher.stop.cancelled() => return End::Rest,

@@ -3,8 +3,7 @@
 //! - A request builds and drops trees of thousands of small blocks. mimalloc fills the gaps between long-lived objects with
 //!   them, and each gap misses the processor's caches. So a thread first takes the blocks that it has just freed.
 //! - mimalloc uses huge pages, in which an untouched byte is resident too. Buffers, of which each connection has several
-//!   and uses little, come from the system's allocator. That is slow, and each request needs some buffers for its state and
-//!   its response, so a busy thread reuses the short ones too.
+//!   and uses little, come from the system's allocator.
 //!
 //! Invariant: the layout alone decides where a block comes from.
 
@@ -23,15 +22,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The step between the sizes of small blocks, and their alignment.
 const STEP: usize = 16;
-/// The small classes reach 2 KiB, which covers the stored form of most objects.
-const SMALL_CLASSES: usize = 128;
-/// The sizes of the buffers that have a class too, and the step between those classes.
-const SHORT_BUFFER_BYTES: RangeInclusive<usize> = *BUFFER_BYTES.start()..=16 << 10;
-const BUFFER_STEP: usize = 256;
-const CLASSES: usize = buffer_class(*SHORT_BUFFER_BYTES.end()) + 1;
-/// A thread is busy once it has freed this many short buffers since it last gave up its blocks on request. An idle
-/// cluster would be larger if its threads kept any.
-const BUSY_BUFFER_COUNT: usize = 1024;
+/// The classes reach 2 KiB, which covers the stored form of most objects.
+const CLASSES: usize = 128;
 /// A thread that holds more gives all of them back.
 const FREED_BYTES_MAX: usize = 1 << 20;
 const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
@@ -76,10 +68,7 @@ pub fn release_thread_cache_if_due() {
     }
     let count = RELEASE_COUNT.load(Ordering::Relaxed);
     if SEEN_RELEASE_COUNT.replace(count) != count {
-        FREED.with(|freed| {
-            freed.give_back();
-            freed.buffer_count.set(0);
-        });
+        FREED.with(Freed::give_back);
         mi_collect(false);
     }
 }
@@ -89,46 +78,28 @@ pub struct Allocator;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Source {
-    /// A class of blocks that a thread reuses: of small blocks, or of short buffers.
-    Class(usize),
+    Small(usize),
     System,
     Mimalloc,
 }
 
 fn source(size: usize, align: usize) -> Source {
     match size.wrapping_sub(1) / STEP {
-        class @ ..SMALL_CLASSES if align <= STEP => Source::Class(class),
-        _ if align <= STEP && SHORT_BUFFER_BYTES.contains(&size) => Source::Class(buffer_class(size)),
+        class @ ..CLASSES if align <= STEP => Source::Small(class),
         _ if BUFFER_BYTES.contains(&size) => Source::System,
         _ => Source::Mimalloc,
     }
 }
 
-const fn buffer_class(size: usize) -> usize {
-    SMALL_CLASSES + (size - *SHORT_BUFFER_BYTES.start()).div_ceil(BUFFER_STEP)
-}
-
 fn layout_of(class: usize) -> Layout {
-    let size = match class.checked_sub(SMALL_CLASSES) {
-        None => (class + 1) * STEP,
-        Some(steps) => SHORT_BUFFER_BYTES.start() + steps * BUFFER_STEP,
-    };
     // SAFETY: the alignment is a power of two, and the size is small.
-    unsafe { Layout::from_size_align_unchecked(size, STEP) }
-}
-
-/// Returns the allocator that makes the blocks of a class.
-#[inline(always)]
-fn allocator_of(class: usize) -> &'static dyn GlobalAlloc {
-    if class < SMALL_CLASSES { &MiMalloc } else { &System }
+    unsafe { Layout::from_size_align_unchecked((class + 1) * STEP, STEP) }
 }
 
 /// A stack of free blocks for each class. Each block begins with the address of the next.
 struct Freed {
     tops: [Cell<*mut u8>; CLASSES],
     bytes: Cell<usize>,
-    /// The number of short buffers that the thread has freed, up to [`BUSY_BUFFER_COUNT`].
-    buffer_count: Cell<usize>,
 }
 
 thread_local! {
@@ -136,7 +107,6 @@ thread_local! {
         Freed {
             tops: [const { Cell::new(ptr::null_mut()) }; CLASSES],
             bytes: Cell::new(0),
-            buffer_count: Cell::new(0),
         }
     };
 }
@@ -165,13 +135,8 @@ impl Freed {
     }
 
     /// # Safety
-    /// `block` was made with the allocator and the layout of `class`, and nobody uses it any more.
+    /// mimalloc has made `block` with the layout of `class`, and nobody uses it any more.
     unsafe fn push(&self, class: usize, block: *mut u8) {
-        if class >= SMALL_CLASSES && self.buffer_count.get() < BUSY_BUFFER_COUNT {
-            self.buffer_count.set(self.buffer_count.get() + 1);
-            // SAFETY: by the contract of this function.
-            return unsafe { allocator_of(class).dealloc(block, layout_of(class)) };
-        }
         // SAFETY: every class has the size and the alignment for an address.
         unsafe { block.cast::<*mut u8>().write(self.tops[class].replace(block)) };
         self.bytes.set(self.bytes.get() + layout_of(class).size());
@@ -186,7 +151,7 @@ impl Freed {
         for class in 0..CLASSES {
             while let Some(block) = self.pop(class) {
                 // SAFETY: by the contract of `push`.
-                unsafe { allocator_of(class).dealloc(block, layout_of(class)) };
+                unsafe { MiMalloc.dealloc(block, layout_of(class)) };
             }
         }
     }
@@ -203,9 +168,9 @@ impl Drop for Freed {
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match source(layout.size(), layout.align()) {
-            Source::Class(class) => match FREED.try_with(|freed| freed.pop(class)) {
+            Source::Small(class) => match FREED.try_with(|freed| freed.pop(class)) {
                 Ok(Some(block)) => block,
-                _ => unsafe { allocator_of(class).alloc(layout_of(class)) },
+                _ => unsafe { MiMalloc.alloc(layout_of(class)) },
             },
             Source::System => unsafe { System.alloc(layout) },
             Source::Mimalloc => unsafe { MiMalloc.alloc(layout) },
@@ -214,7 +179,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         match source(layout.size(), layout.align()) {
-            Source::Class(class) => unsafe { allocator_of(class).alloc_zeroed(layout_of(class)) },
+            Source::Small(class) => unsafe { MiMalloc.alloc_zeroed(layout_of(class)) },
             Source::System => unsafe { System.alloc_zeroed(layout) },
             Source::Mimalloc => unsafe { MiMalloc.alloc_zeroed(layout) },
         }
@@ -223,9 +188,9 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         match source(layout.size(), layout.align()) {
             // A thread that is ending has no stacks.
-            Source::Class(class) => FREED
+            Source::Small(class) => FREED
                 .try_with(|freed| unsafe { freed.push(class, block) })
-                .unwrap_or_else(|_| unsafe { allocator_of(class).dealloc(block, layout_of(class)) }),
+                .unwrap_or_else(|_| unsafe { MiMalloc.dealloc(block, layout_of(class)) }),
             Source::System => unsafe { System.dealloc(block, layout) },
             Source::Mimalloc => unsafe { MiMalloc.dealloc(block, layout) },
         }
@@ -251,20 +216,13 @@ unsafe impl GlobalAlloc for Allocator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Mutex;
 
     #[global_allocator]
     static ALLOCATOR: Allocator = Allocator;
 
     #[test]
     fn bytes_survive_every_move_between_sizes_and_threads() {
-        let edges = [
-            STEP,
-            STEP * SMALL_CLASSES,
-            *BUFFER_BYTES.start(),
-            *SHORT_BUFFER_BYTES.end(),
-            *BUFFER_BYTES.end(),
-        ];
+        let edges = [STEP, STEP * CLASSES, *BUFFER_BYTES.start(), *BUFFER_BYTES.end()];
         let sizes = edges.map(|edge| [edge - 1, edge, edge + 1]).concat();
         let pairs = Vec::from_iter(sizes.iter().flat_map(|from| sizes.iter().map(move |to| (*from, *to))));
         let blocks = Vec::from_iter(pairs.iter().zip(1..=u8::MAX).map(|((from, _), byte)| vec![byte; *from]));
@@ -282,39 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn every_short_buffer_gets_the_smallest_class_that_holds_it() {
-        for size in SHORT_BUFFER_BYTES {
-            let class = buffer_class(size);
-            assert!(source(size, STEP) == Source::Class(class), "{size}");
-            assert!((SMALL_CLASSES..CLASSES).contains(&class), "{size}");
-            assert!(size <= layout_of(class).size(), "{size}");
-            assert!(layout_of(class - 1).size() < size, "{size}");
-        }
-        assert!(source(SHORT_BUFFER_BYTES.end() + 1, STEP) == Source::System);
-    }
-
-    /// All threads share the count of releases, so the tests that depend on it take turns.
-    static RELEASES: Mutex<()> = Mutex::new(());
-
-    #[test]
-    fn a_thread_keeps_short_buffers_only_while_it_is_busy() {
-        let _turn = RELEASES.lock().unwrap();
-        let held_after_use = || {
-            drop(std::hint::black_box(Vec::<u8>::with_capacity(8192)));
-            FREED.with(|freed| freed.bytes.get())
-        };
-        for _ in 0..2 {
-            release_free_pages();
-            release_thread_cache_if_due();
-            assert!((0..BUSY_BUFFER_COUNT).all(|_| held_after_use() == 0));
-            // The second use takes the buffer that the first has left.
-            assert_eq!([held_after_use(), held_after_use()], [8192; 2]);
-        }
-    }
-
-    #[test]
     fn a_thread_gives_up_its_blocks_once_after_each_release() {
-        let _turn = RELEASES.lock().unwrap();
         let held_after_use = || {
             drop(std::hint::black_box(Box::new([1_u8; 256])));
             release_thread_cache_if_due();
