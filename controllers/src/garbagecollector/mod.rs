@@ -3,6 +3,7 @@
 //!
 //! It watches the metadata of every deletable kind that discovery lists. The graph is its only store.
 mod graph;
+mod head_start;
 mod monitors;
 mod owners;
 #[cfg(test)]
@@ -13,19 +14,11 @@ use crate::common::Context;
 use keelson_client::WorkQueue;
 use monitors::Monitors;
 use std::sync::Arc;
-use std::time::Duration;
 use worker::Collector;
-
-/// In a large cluster the first lists take seconds, and those of the other controllers are more urgent.
-const HEAD_START_MAX: Duration = Duration::from_secs(60);
-/// After those lists it waits for a quarter as long again, up to this, while the others do their urgent work.
-const URGENT_WORK_MAX: Duration = Duration::from_secs(1);
 
 pub async fn run(ctx: Context) {
     tokio::time::sleep(monitors::LISTING_PAUSE).await;
-    let waiting_since = tokio::time::Instant::now();
-    let _ = tokio::time::timeout(HEAD_START_MAX, ctx.factory.wait_synced()).await;
-    tokio::time::sleep((waiting_since.elapsed() / 4).min(URGENT_WORK_MAX)).await;
+    head_start::wait_for_other_controllers(ctx.factory.wait_synced()).await;
     let queue = WorkQueue::new("garbage_collector_attempt_to_delete");
     let monitors = Arc::new(Monitors::new(ctx.client.clone(), queue.clone()));
     let collector = Arc::new(Collector::new(&ctx, monitors.clone()));
