@@ -55,9 +55,8 @@ fn command(namespace: &str) -> Result<Command> {
 pub fn check() -> Result<()> {
     command("")?;
     let opened = File::options().read(true).write(true).open("/dev/net/tun");
-    opened
-        .map(drop)
-        .context(|| "open /dev/net/tun, which usually has the mode 0666")
+    let remedy = "`sudo modprobe tun` creates it, and `sudo chmod 0666 /dev/net/tun` lets users open it";
+    opened.map(drop).context(|| format!("open /dev/net/tun ({remedy})"))
 }
 
 /// Starts the uplink unless it runs, and waits for the router's default route.
