@@ -10,6 +10,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -19,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -78,23 +80,18 @@ func main() {
 		return
 	}
 	all := strings.Split(*endpoints, ",")
-	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
-	defer cancel()
 	conn, err := grpc.NewClient("passthrough:///"+all[0],
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(recvBytesMax), grpc.MaxCallSendMsgSize(recvBytesMax)))
 	if err != nil {
 		fail("dial", err)
 	}
-	w := &world{ctx: ctx, endpoints: all, conn: conn, client: newClient(all[:1], "", "")}
+	w := &world{ctx: context.Background(), endpoints: all, conn: conn, client: newClient(all[:1], "", "")}
 	for _, p := range parts {
 		if *only == "" || *only == p.name {
 			w.part = p.name
 			p.run(w)
 		}
-	}
-	if ctx.Err() != nil {
-		fail("the whole run", ctx.Err())
 	}
 }
 
@@ -121,8 +118,12 @@ type line struct {
 	Error  string          `json:"error,omitempty"`
 }
 
-// tell prints a step: the answer, or the code and words of the error.
+// tell prints a step: the answer, or the code and words of the error. A step that timed out ends the program, so a
+// server that hangs is found quickly, while the whole run may take as long as a busy machine needs.
 func (w *world) tell(step string, answer any, err error) {
+	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
+		fail(w.part+": "+step, err)
+	}
 	l := line{Step: w.part + ": " + step}
 	if err != nil {
 		l.Error = words(err)
