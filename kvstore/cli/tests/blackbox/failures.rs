@@ -232,11 +232,28 @@ fn member_id(cluster: &Cluster, number: usize) -> String {
     line.split(',').next().unwrap().to_owned()
 }
 
-/// SIGTERM of the leader: another one leads in the next term within half a second, and the process ends cleanly.
+/// Starts three members, of which the first leads. The others wait longer than [`BOUND`] before they start an election.
+fn start_with_patient_followers(kind: Kind) -> Cluster {
+    let mut cluster = Cluster::empty(kind);
+    cluster.add(1, "new", 3, &["--election-timeout=3000"]);
+    cluster.add(2, "new", 3, &["--election-timeout=50000"]);
+    cluster.add(3, "new", 3, &["--election-timeout=50000"]);
+    for number in 1..=3 {
+        cluster.spawn(number);
+    }
+    cluster.wait_healthy();
+    cluster.lead_by(1);
+    cluster
+}
+
+/// After a SIGTERM of the leader, another member leads in the next term without an election timeout, and the process
+/// ends cleanly.
 #[test]
 fn a_leader_that_is_asked_to_go_hands_over() {
-    for kind in [Kind::Etcd, Kind::Ours] {
-        let mut cluster = Cluster::start(kind, 3, &[]);
+    /// A member that stops waits this long for a request that keeps its store open.
+    const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+    on_both(|kind| {
+        let mut cluster = start_with_patient_followers(kind);
         cluster.ctl_ok(&["put", "a", "1"]);
         let leader = cluster.leader();
         let follower = leader % 3 + 1;
@@ -266,15 +283,14 @@ fn a_leader_that_is_asked_to_go_hands_over() {
         println!("{kind:?}: {new:x} leads after {took:?}, the old one ended after {ended:?} with {status}");
         if kind == Kind::Ours {
             assert_eq!(next, term + 1);
-            assert!(took < Duration::from_millis(500), "another leader only after {took:?}");
-            assert!(ended < Duration::from_millis(2500), "ended only after {ended:?}");
+            assert!(ended < CLOSE_TIMEOUT, "ended only after {ended:?}");
             // A real etcd ends by the signal itself.
             assert!(status.success() || status.signal() == Some(15), "{status}");
         }
         cluster.spawn(leader);
         cluster.wait_healthy();
         converged(&cluster);
-    }
+    });
 }
 
 /// Stops all members for three election timeouts, as a host that is frozen does.

@@ -290,11 +290,14 @@ async fn a_start_waits_for_no_timer() {
     let dir = tempfile::tempdir().unwrap();
     let persisted = Persisted::default();
     for _ in 0..2 {
-        let begun = Instant::now();
-        let node = start(dir.path(), &persisted).await;
-        let took = begun.elapsed();
-        // An election timeout is a second; the bound leaves room for a slow disk.
-        assert!(took < Duration::from_millis(500), "{took:?}");
+        // With long timers, a slow machine cannot be mistaken for a wait.
+        let mut options = options(dir.path());
+        options.timers.heartbeat = Duration::from_secs(30);
+        options.timers.election = Duration::from_secs(60);
+        let starting = Node::start_alone(options, Recorder::open(&persisted));
+        let started = tokio::time::timeout(Duration::from_secs(20), starting).await;
+        let node = started.expect("the start waited for a timer").unwrap();
+        assert!(node.is_leader());
         node.shutdown().await.unwrap();
     }
 }

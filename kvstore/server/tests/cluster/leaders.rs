@@ -75,7 +75,8 @@ async fn a_leader_moves_and_a_stopping_one_hands_over() {
     let begun = Instant::now();
     cluster.members[follower].stop().await;
     let took = begun.elapsed();
-    assert!(took < Duration::from_millis(1500), "stopping took {took:?}");
+    // A member that stops waits this long for a request that keeps its store open.
+    assert!(took < Duration::from_secs(5), "stopping took {took:?}");
     let next = cluster.leader().await;
     let status = cluster.members[next].status().await;
     assert_eq!(
