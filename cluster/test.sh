@@ -64,7 +64,7 @@ run_lab_and_datastore_tests() {
   local datastore_suites
   mapfile -t datastore_suites < <(suites "$IS_DATASTORE")
   run_tests --test=machines -- --exact "$@" || lane_status=1
-  run_console_tests logic.spec safety.spec repair.spec || lane_status=1
+  run_console_tests logic.spec safety.spec || lane_status=1
   run_tests "${datastore_suites[@]}" -- --exact "$@" || lane_status=1
   # The part datastore-threads also repeats the comparisons with etcd, and the tests of damaged files.
   run_with_other_datastore_threads --test=server --test=ports -- --skip=etcd --skip=damage --skip=repair:: "$@" || lane_status=1

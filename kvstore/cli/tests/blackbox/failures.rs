@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const QUICK: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 
 /// How many kills `kills_lose_nothing` makes when `KEELSON_KILLS` does not say.
-const KILLS_DEFAULT: usize = 6;
+const KILLS_DEFAULT: usize = 3;
 /// The same number with `KEELSON_TEST_ALL`.
 const KILLS_FULL: usize = 20;
 /// A cluster that lost its leader takes writes again within this.

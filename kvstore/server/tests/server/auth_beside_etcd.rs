@@ -27,7 +27,8 @@ async fn answers_are_those_of_a_real_etcd() {
         steps.push(("root".to_owned(), change_password(name, "pw", "")));
         steps.push((String::new(), login(name, "pw")));
     }
-    steps.extend((0..1500).map(|_| random.step()));
+    let request_count = crate::script::random_request_count();
+    steps.extend((0..request_count).map(|_| random.step()));
     let mut different = Vec::new();
     let mut outcomes: BTreeMap<String, usize> = BTreeMap::new();
     for (n, (who, step)) in steps.into_iter().enumerate() {
@@ -60,7 +61,8 @@ async fn answers_are_those_of_a_real_etcd() {
     assert!(different.is_empty(), "{}", different.join("\n"));
     // The script is worth something only if much of it is allowed, and much of it is not.
     let count = |what: &str| outcomes.get(what).copied().unwrap_or(0);
-    assert!(count("ok") > 700 && count("denied") > 250, "{outcomes:#?}");
+    assert!(count("ok") > request_count * 7 / 15, "{outcomes:#?}");
+    assert!(count("denied") > request_count / 6, "{outcomes:#?}");
     server.shutdown().await;
 }
 

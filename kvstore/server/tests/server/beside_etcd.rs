@@ -98,7 +98,7 @@ async fn answers_are_those_of_a_real_etcd() {
     let ours = connect(&ours::url(&server)).await;
     let mut random = Random::new(7);
     let mut calls = script::edges();
-    calls.extend((0..1500).map(|_| script::random_call(&mut random)));
+    calls.extend((0..script::random_request_count()).map(|_| script::random_call(&mut random)));
     let mut different = Vec::new();
     for (n, step) in calls.into_iter().enumerate() {
         let (a, b) = (call(&theirs, step.clone()).await, call(&ours, step.clone()).await);

@@ -431,3 +431,9 @@ pub fn overlaps() -> Vec<Call> {
     calls.extend((0..=8).map(everything_at).map(Call::Range));
     calls
 }
+
+/// Returns how many random requests a comparison with etcd sends. The long tests send more.
+pub fn random_request_count() -> usize {
+    let is_full_run = std::env::var_os("KEELSON_TEST_ALL").is_some();
+    if is_full_run { 1500 } else { 500 }
+}
