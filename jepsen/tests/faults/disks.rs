@@ -33,18 +33,15 @@ fn a_power_loss_takes_what_was_not_synced_and_leaves_what_was() {
 fn a_sync_that_lies_leaves_less_on_the_disk_than_was_promised() {
     let stage = Stage::set(&[Kind::FsyncLie], &[]);
     stage.world.sync_fault(1, Some(SyncFault::Lie)).unwrap();
-    for number in 0..20 {
-        stage.put(2, &format!("key{number}"), &"v".repeat(10_000)).unwrap();
-    }
+    // The kernel may write dirty pages at any time, so the power goes right after a single write.
+    stage.put(2, "key", &"v".repeat(300_000)).unwrap();
     // The member has it, or a snapshot of it, in its log.
-    eventually("the last write at the member that lies", || {
-        match stage.get(1, "key19")? {
-            Some(_) => Ok(()),
-            None => Err("not there".to_owned()),
-        }
+    eventually("the write at the member that lies", || match stage.get(1, "key")? {
+        Some(_) => Ok(()),
+        None => Err("not there".to_owned()),
     });
     let loss = stage.world.power_loss(1).unwrap();
-    assert!(loss.bytes > 100_000, "{loss:?}");
+    assert!(loss.bytes > 250_000, "{loss:?}");
 }
 
 #[test]
