@@ -10,6 +10,7 @@ use std::panic::{catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 /// The lines of the cluster's log that are printed after a failure.
 const LOG_LINES: usize = 40;
@@ -168,6 +169,21 @@ impl Cluster {
             let out = self.kubectl(line);
             if is_wanted(&out) { Ok(()) } else { Err(out) }
         });
+    }
+
+    /// Waits until a pod has been evicted for its disk usage, and returns its status.
+    pub fn await_storage_eviction(&self, pod: &str) -> Value {
+        // The kubelet keeps a slow measurement of a pod's files for up to a minute, and looks every ten seconds.
+        const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(70);
+        eventually(&format!("the eviction of {pod}"), WAIT + MEASUREMENT_AGE_MAX, || {
+            let status = self.get(&format!("pod {pod}"))["status"].take();
+            let is_evicted = status["phase"] == "Failed" && status["reason"] == "Evicted";
+            if is_evicted {
+                Ok(status)
+            } else {
+                Err(status.to_string())
+            }
+        })
     }
 
     /// Repeats kubectl, which may fail at first, until its output contains `text`.

@@ -143,12 +143,9 @@ fn written_files(c: &Cluster) {
         create(c, &pod(name, container));
     }
     for name in names {
-        shows(
-            c,
-            &format!("pod {name}"),
-            ".status.message",
-            "ephemeral local storage usage exceeds",
-        );
+        let status = c.await_storage_eviction(name);
+        let message = status["message"].as_str().unwrap_or_default();
+        assert!(message.contains("ephemeral local storage usage exceeds"), "{status}");
     }
     c.kubectl(&format!("delete pod {}", names.join(" ")));
 }

@@ -71,10 +71,7 @@ fn static_pods_usage_and_eviction(c: &Cluster) {
         );
     }
 
-    c.await_text(
-        "get pod writer -o 'jsonpath={.status.phase} {.status.reason}'",
-        "Failed Evicted",
-    );
+    c.await_storage_eviction("writer");
     c.kubectl("delete pod writer");
     assert_eq!(c.get(&format!("pod {mirror}"))["status"]["phase"], "Running");
     std::fs::remove_file(file).unwrap();
