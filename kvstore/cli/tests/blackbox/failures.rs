@@ -4,6 +4,7 @@
 use crate::cluster::{BOUND, Cluster, Kind, client_port, client_url, eventually, on_both, peer_url, printed, require};
 use crate::load::Load;
 use nix::sys::signal::Signal;
+use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
 
@@ -181,10 +182,10 @@ fn members_come_and_go() {
         let line = list.lines().find(|l| l.starts_with(&id)).unwrap_or_default().to_owned();
         require(line.contains("started") && line.ends_with("true"), list)
     });
-    ctl(&cluster, &["member", "promote", &id]);
+    change_members(&cluster, &["promote", &id], "can only promote a learner member");
     cluster.wait_member(4);
     // It goes again, and its process ends by itself.
-    ctl(&cluster, &["member", "remove", &id]);
+    change_members(&cluster, &["remove", &id], "member not found");
     cluster.member(4).wait_end(BOUND);
     cluster.members.retain(|m| m.number != 4);
     // A voter is added at once.
@@ -193,7 +194,7 @@ fn members_come_and_go() {
     // The third one loses its disk and is replaced under its own address.
     cluster.member(3).kill();
     let id = member_id(&cluster, 3);
-    ctl(&cluster, &["member", "remove", &id]);
+    change_members(&cluster, &["remove", &id], "member not found");
     std::fs::remove_dir_all(&cluster.member(3).dir).unwrap();
     join(&mut cluster, 3, &[]);
     cluster.wait_member(3);
@@ -208,18 +209,43 @@ fn members_come_and_go() {
     assert_eq!(listed.lines().filter(|l| l.contains(" started,")).count(), 4);
 }
 
-/// etcdctl, until it succeeds.
-fn ctl(cluster: &Cluster, args: &[&str]) -> String {
-    eventually(&args.join(" "), BOUND, || printed(cluster.ctl(args)))
+/// Repeats `etcdctl member` until the change is made, and returns its output.
+///
+/// An attempt that failed may have taken effect. A later one then fails with `repetition_error`, and there is no output.
+fn change_members(cluster: &Cluster, arguments: &[&str], repetition_error: &str) -> Option<String> {
+    let arguments = [&["member"], arguments].concat();
+    let mut has_failed = false;
+    eventually(&arguments.join(" "), BOUND, || match printed(cluster.ctl(&arguments)) {
+        Ok(output) => Ok(Some(output)),
+        Err(error) if error.trim_end().ends_with(repetition_error) => {
+            assert!(has_failed, "{arguments:?}: {error}");
+            Ok(None)
+        }
+        Err(error) => {
+            has_failed = true;
+            Err(error)
+        }
+    })
 }
 
 /// Adds a member, and starts it with what `member add` says.
 fn join(cluster: &mut Cluster, number: usize, more: &[&str]) {
     let (name, url) = (format!("m{number}"), format!("--peer-urls={}", peer_url(number)));
-    let said = ctl(cluster, &[&["member", "add", &name, &url], more].concat());
-    let listed = said.lines().find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER="));
-    let listed = listed.expect("member add says what to set").trim_matches('"');
-    cluster.add_with(number, "existing", listed, &QUICK);
+    let arguments = [&["add", &name, &url], more].concat();
+    let initial_cluster = match change_members(cluster, &arguments, "Peer URLs already exists") {
+        Some(said) => {
+            let listed = said.lines().find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER="));
+            let listed = listed.expect("member add says what to set");
+            listed.trim_matches('"').to_owned()
+        }
+        None => {
+            let mut numbers = BTreeSet::from([number]);
+            numbers.extend(cluster.members.iter().map(|member| member.number));
+            let members = numbers.iter().map(|number| format!("m{number}={}", peer_url(*number)));
+            Vec::from_iter(members).join(",")
+        }
+    };
+    cluster.add_with(number, "existing", &initial_cluster, &QUICK);
     cluster.spawn(number);
 }
 
