@@ -57,12 +57,12 @@ run_with_other_datastore_threads() {
   KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_tests "$@"
 }
 
-# Runs the default tests that use the lab, and then the datastore's suites. The arguments are --skip options.
+# Runs the default tests that use the lab, and then the datastore's suites but one. The arguments are --skip options.
 # A lab has priority over other processes, and beside it the members of a datastore could miss their heartbeats.
 run_lab_and_datastore_tests() {
   local lane_status=0
   local datastore_suites
-  mapfile -t datastore_suites < <(suites "$IS_DATASTORE")
+  mapfile -t datastore_suites < <(suites "$IS_DATASTORE" | grep -vx -e --test=blackbox)
   run_tests --test=machines -- --exact "$@" || lane_status=1
   run_console_tests logic.spec safety.spec || lane_status=1
   run_tests "${datastore_suites[@]}" -- --exact "$@" || lane_status=1
@@ -88,6 +88,10 @@ run_default_part() {
   wait "$cluster_job" || status=1
   wait "$lab_job" || status=1
   cat "$logs/cluster" "$logs/lab"
+
+  # This suite runs alone: beside the others, the requests of its many members time out on a slow machine.
+  phase "running the datastore's tests from outside"
+  run_tests --test=blackbox -- --exact "${skipped[@]}" | tee "$logs/blackbox" || status=1
 
   # These run alone: on a busy machine too little happens to be judged.
   phase "running the consistency tests"
