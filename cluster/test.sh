@@ -57,7 +57,7 @@ run_with_other_datastore_threads() {
   KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_tests "$@"
 }
 
-# Runs the default tests that use the lab, and then the datastore's suites but one. The arguments are --skip options.
+# Runs the default tests that use the lab, and then the datastore's suites except blackbox. The arguments are --skip options.
 # A lab has priority over other processes, and beside it the members of a datastore could miss their heartbeats.
 run_lab_and_datastore_tests() {
   local lane_status=0

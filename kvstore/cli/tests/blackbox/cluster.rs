@@ -12,7 +12,8 @@ use tempfile::TempDir;
 
 /// Bound of a start, of an election, of anything that a healthy cluster does on its own.
 pub const BOUND: Duration = Duration::from_secs(30);
-/// The time after which a client program is killed. It exceeds the Go client's own limit, whose error names the step.
+/// The time after which a client program is killed. The Go client bounds each of its steps, and needs minutes for all on a
+/// slow machine.
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(900);
 /// How often a wait looks again.
 const LOOK: Duration = Duration::from_millis(20);

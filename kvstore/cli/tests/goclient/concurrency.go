@@ -25,7 +25,7 @@ const scenarioTimeout = time.Minute
 
 func concurrencyPart(w *world) {
 	for _, scenario := range []func(context.Context, *world){mutexes, elections, memory, recipes} {
-		ctx, cancel := context.WithTimeout(w.ctx, scenarioTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
 		scenario(ctx, w)
 		cancel()
 	}

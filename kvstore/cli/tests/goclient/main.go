@@ -42,7 +42,6 @@ const (
 
 // world is what a part works with.
 type world struct {
-	ctx       context.Context
 	endpoints []string
 	// conn goes to the first member, past the client's own checks.
 	conn   *grpc.ClientConn
@@ -86,7 +85,7 @@ func main() {
 	if err != nil {
 		fail("dial", err)
 	}
-	w := &world{ctx: context.Background(), endpoints: all, conn: conn, client: newClient(all[:1], "", "")}
+	w := &world{endpoints: all, conn: conn, client: newClient(all[:1], "", "")}
 	for _, p := range parts {
 		if *only == "" || *only == p.name {
 			w.part = p.name
@@ -176,7 +175,7 @@ func plain(answer any) json.RawMessage {
 
 // call makes one unary call within its bound and tells what came of it.
 func call[Q, A any](w *world, step string, f func(context.Context, Q, ...grpc.CallOption) (A, error), q Q) A {
-	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	answer, err := f(ctx, q)
 	w.tell(step, answer, err)
@@ -185,7 +184,7 @@ func call[Q, A any](w *world, step string, f func(context.Context, Q, ...grpc.Ca
 
 // bounded runs f with the context of one step.
 func (w *world) bounded(f func(context.Context)) {
-	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	f(ctx)
 }

@@ -22,7 +22,7 @@ type watching struct {
 }
 
 func (w *world) watching(pairs ...string) *watching {
-	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(w.ctx, pairs...))
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(context.Background(), pairs...))
 	stream, err := pb.NewWatchClient(w.conn).Watch(ctx)
 	if err != nil {
 		fail("open a watch stream", err)
@@ -307,7 +307,7 @@ func manyWatchers(w *world) {
 
 // clientWatch goes through the client's own watcher.
 func clientWatch(w *world) {
-	ctx, cancel := context.WithTimeout(w.ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	start := w.revision() + 1
 	w.put("cw/a", "1")
