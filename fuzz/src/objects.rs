@@ -42,8 +42,10 @@ pub fn protobuf(input: &[u8]) {
     let _ = codec::field_at(kind.type_id, raw, &["spec", "nodeName"]);
     let _ = codec::splice_resource_version(raw, 1, &mut Vec::new());
     let _ = codec::proto_to_json(kind.type_id, raw, None, None, &mut Vec::new());
-    if let Ok(object) = codec::proto_to_value(kind.type_id, raw) {
-        stores(kind, &object);
+    let is_readable = codec::check_readable(kind.type_id, raw).is_ok();
+    match codec::proto_to_value(kind.type_id, raw) {
+        Ok(object) => stores(kind, &object),
+        Err(error) => assert!(!is_readable, "the check has passed what cannot be read: {error}"),
     }
 }
 

@@ -14,6 +14,7 @@ mod list;
 mod output;
 mod parse;
 mod projection;
+mod quick_check;
 pub mod raw_json;
 mod slim;
 pub mod text;
@@ -80,7 +81,10 @@ pub fn project_to_value(id: TypeId, raw: &[u8], fields: Option<&Projection>) -> 
 /// Fails unless [`proto_to_value`] reads the message and [`proto_to_json`] makes valid JSON of it. It builds no tree
 /// where the table alone decides what the text holds.
 pub fn check_readable(id: TypeId, raw: &[u8]) -> Result<(), Error> {
-    decode::read(id, raw, View::default(), output::Verdict::default()).map(drop)
+    if quick_check::is_readable(id, raw) {
+        return Ok(());
+    }
+    decode::check_fully(id, raw)
 }
 
 /// Appends JSON text of a message. At the root `kind` and `apiVersion` are written first when given

@@ -1,6 +1,6 @@
 //! Reads a protobuf message as the JSON that Go would write of it, in one pass over the table.
 
-use super::output::Output;
+use super::output::{Output, Verdict};
 use super::projection::{Choice, Projection};
 use super::wire::{self, Payload, Records};
 use super::{DEPTH_MAX, Error, MAGIC, raw_json, time, too_deep, unwrap_envelope};
@@ -33,6 +33,32 @@ pub(super) fn read<O: Output>(id: TypeId, raw: &[u8], view: View, out: O) -> Res
     let mut reader = Reader { out };
     reader.object(id, raw, view.gvk, place)?;
     Ok(reader.out)
+}
+
+/// Reads a whole message, and keeps nothing but the error.
+pub(super) fn check_fully(id: TypeId, raw: &[u8]) -> Result<(), Error> {
+    read(id, raw, View::default(), Verdict::default()).map(drop)
+}
+
+/// Does the same for a value that holds neither a message of the table nor JSON text, so that its depth does not matter.
+pub(super) fn check_flat_value(kind: Kind, payload: Payload) -> Result<(), Error> {
+    let place = Place {
+        version: Version::Elsewhere,
+        only: None,
+        depth: 0,
+    };
+    let mut reader = Reader {
+        out: Verdict::default(),
+    };
+    reader.special(kind, payload, place)
+}
+
+/// Does the same for the set of an entry of `managedFields`.
+pub(super) fn check_managed_fields(payload: Payload) -> Result<(), Error> {
+    let mut reader = Reader {
+        out: Verdict::default(),
+    };
+    reader.fields_v1(Some(payload))
 }
 
 /// Texts up to this size are remembered as valid.
@@ -356,15 +382,7 @@ impl<O: Output> Reader<O> {
             if record.tag != field.tag {
                 continue;
             }
-            let (mut key, mut value) = (&[][..], Payload::Bytes(&[]));
-            let mut entry = Records::new(record.payload.bytes()?);
-            while let Some(part) = entry.next_record()? {
-                match part.tag {
-                    1 => key = part.payload.bytes()?,
-                    2 => value = part.payload,
-                    _ => {}
-                }
-            }
+            let (key, value) = wire::map_entry(record.payload.bytes()?)?;
             self.out.key(key);
             self.value(field.kind, value, place)?;
         }

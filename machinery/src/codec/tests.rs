@@ -250,6 +250,68 @@ fn malformed_bytes_are_survived() {
     }
 }
 
+/// Every field of every type gets each wire type, alone and as the value of a map, and whole objects get random damage.
+#[test]
+fn the_quick_check_passes_nothing_that_the_full_check_refuses() {
+    let mut passed_count = 0;
+    let mut refused_count = 0;
+    let mut compare = |id: TypeId, raw: &[u8]| {
+        let passes_quickly = quick_check::is_readable(id, raw);
+        let verdict = decode::check_fully(id, raw);
+        assert!(!passes_quickly || verdict.is_ok(), "{}: {raw:?}", schema::get(id).name);
+        passed_count += usize::from(passes_quickly);
+        refused_count += usize::from(verdict.is_err());
+    };
+    // Nothing, a number and a text under each of two tags, and a record that is cut short.
+    let contents: [&[u8]; 6] = [b"", b"\x08\x01", b"\x10\x01", b"\x0a\x01{", b"\x12\x01{", b"\x0a\x05"];
+    let mut dice = Dice(13, 0);
+    for id in kinds() {
+        compare(id, &[]);
+        for field in schema::get(id).fields {
+            for (wire_type, length) in [(wire::VARINT, 1), (wire::FIXED32, 4), (wire::FIXED64, 8)] {
+                let mut raw = Vec::new();
+                wire::put_key(field.tag, wire_type, &mut raw);
+                raw.extend(std::iter::repeat_n(1, length));
+                compare(id, &raw);
+            }
+            for content in contents {
+                let mut raw = Vec::new();
+                wire::put_bytes(field.tag, content, &mut raw);
+                compare(id, &raw);
+            }
+        }
+        dice.1 = FIELDS_MAX;
+        let raw = encode(id, &dice.object(id, 0));
+        for _ in 0..raw.len().min(20) {
+            let mut damaged = raw.clone();
+            damaged[dice.roll(raw.len() as u64) as usize] = dice.roll(256) as u8;
+            compare(id, &damaged);
+        }
+    }
+    assert!(passed_count > 10_000, "{passed_count}");
+    assert!(refused_count > 10_000, "{refused_count}");
+}
+
+#[test]
+fn the_objects_that_a_cluster_has_most_of_need_no_full_check() {
+    let mut dice = Dice(17, 0);
+    for (api_version, kind) in [
+        ("v1", "Pod"),
+        ("v1", "Node"),
+        ("v1", "Event"),
+        ("apps/v1", "ReplicaSet"),
+        ("coordination.k8s.io/v1", "Lease"),
+        ("discovery.k8s.io/v1", "EndpointSlice"),
+    ] {
+        let id = id(api_version, kind);
+        for _ in 0..50 {
+            dice.1 = FIELDS_MAX;
+            let object = dice.object(id, 0);
+            assert!(quick_check::is_readable(id, &encode(id, &object)), "{kind}: {object}");
+        }
+    }
+}
+
 #[test]
 fn nesting_is_bounded() {
     let props = id("apiextensions.k8s.io/v1", "JSONSchemaProps");

@@ -154,6 +154,22 @@ pub(crate) fn last(data: &[u8], tag: u32) -> Result<Option<Payload<'_>>, Error> 
     Ok(found)
 }
 
+/// Returns the key and the value of an entry of a map. An absent one is empty.
+#[inline]
+pub(crate) fn map_entry(entry: &[u8]) -> Result<(&[u8], Payload<'_>), Error> {
+    let mut key = &[][..];
+    let mut value = Payload::Bytes(&[]);
+    let mut records = Records::new(entry);
+    while let Some(record) = records.next_record()? {
+        match record.tag {
+            1 => key = record.payload.bytes()?,
+            2 => value = record.payload,
+            _ => {}
+        }
+    }
+    Ok((key, value))
+}
+
 pub(crate) fn put_varint(mut value: u64, out: &mut Vec<u8>) {
     while value >= 0x80 {
         out.push((value as u8) | 0x80);
