@@ -20,7 +20,7 @@ use keelson_net::http::{Metered, PING_INTERVAL, RequestBody};
 use keelson_net::http2::ServerLimits;
 use keelson_net::time_grid::WholeSecondTimer;
 use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
-use keelson_net::{Connection, DeferrableSocket, EverySecond, Gather, Gathered, gather};
+use keelson_net::{Connection, DeferrableSocket, EverySecond, Gather, Gathered, gather, when_woken};
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -259,10 +259,15 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
     let shared = connection.clone();
     let service = hyper::service::service_fn(move |request| shared.respond(request, &handle));
     let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
+    let shutdown_is_due = when_woken(async {
+        tokio::select! {
+            () = connection.silent() => {}
+            () = drain.due() => {}
+        }
+    });
     tokio::select! {
         ended = pushed(&mut served, &gathered, is_node) => return ended,
-        () = connection.silent() => {}
-        () = drain.due() => {}
+        () = shutdown_is_due => {}
     }
     served.as_mut().graceful_shutdown();
     tokio::select! {

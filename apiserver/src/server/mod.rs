@@ -346,13 +346,16 @@ async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskT
     };
     let draining = &api.registry.draining;
     let handle = |stream, connection| {
-        let served = stop.child_token().run_until_cancelled_owned(connection::serve(
-            stream,
-            connection,
-            tls.clone(),
-            api.clone(),
-        ));
-        async { served.await.unwrap_or(Ok(())) }
+        let stop = stop.child_token();
+        let tls = tls.clone();
+        let api = api.clone();
+        async move {
+            tokio::select! {
+                biased;
+                () = keelson_net::when_woken(stop.cancelled()) => Ok(()),
+                outcome = connection::serve(stream, connection, tls, api) => outcome,
+            }
+        }
     };
     tokio::select! {
         biased;

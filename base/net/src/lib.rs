@@ -8,6 +8,7 @@
 //! - [`EverySecond`] keeps the verdict on a client certificate current.
 //! - [`gather`] joins the frames of HTTP/2 into one write.
 //! - [`ReadRounds`] reads quiet connections together, and [`time_grid`] lets their timers fire together.
+//! - [`when_woken`] keeps what a connection rarely needs out of the way of its requests.
 //!
 //! It knows no service, no path and no user.
 
@@ -23,6 +24,7 @@ mod read_rounds;
 mod thread_pool;
 pub mod time_grid;
 pub mod tls;
+mod when_woken;
 
 pub use accept::{accept, serve_bounded};
 pub use connections::{Connection, Connections, host_prefix};
@@ -31,3 +33,4 @@ pub use gather::{Gather, Gathered, gather};
 pub use open_files::raise_open_files;
 pub use read_rounds::{DeferrableSocket, ReadRounds, ReadSwitch};
 pub use thread_pool::{ThreadLoad, ThreadPool};
+pub use when_woken::when_woken;

@@ -73,7 +73,12 @@ impl Connections {
             let served = Box::pin(handle(stream, place.0.clone()));
             tasks.spawn(async move {
                 let place = place;
-                if let Some(Err(error)) = place.0.evicted.run_until_cancelled(served).await {
+                let outcome = tokio::select! {
+                    biased;
+                    () = crate::when_woken(place.0.evicted.cancelled()) => Ok(()),
+                    outcome = served => outcome,
+                };
+                if let Err(error) = outcome {
                     let error: BoxError = error.into();
                     tracing::debug!(%remote, error, "a connection ended");
                 }
