@@ -88,9 +88,8 @@ async fn run_nodes(ctx: Context) {
             Event::Updated(old, new) => old.spec != new.spec,
             Event::Deleted(_) => false,
         };
-        // A kubelet may renew its Lease after the deletion of its Node. A new Node counts as heard by itself.
-        if renewed && h.nodes.contains(e.object().name()) {
-            h.hear(e.object().name());
+        if renewed {
+            h.hear_again(e.object().name());
         }
     });
     let leases = leases.run(ctx.factory.stop.clone());
@@ -112,6 +111,16 @@ fn heartbeat(n: &Node) -> Option<k8s_openapi::apimachinery::pkg::apis::meta::v1:
 impl Controller {
     fn hear(&self, node: &str) {
         if let Some(last) = self.heard.lock().insert(node.to_owned(), Instant::now()) {
+            self.lateness.lock().note(last.elapsed());
+        }
+    }
+
+    /// Records a renewal of a known node's Lease.
+    ///
+    /// A kubelet may renew its Lease after the deletion of its Node. A new Node counts as heard by itself.
+    fn hear_again(&self, node: &str) {
+        if let Some(heard) = self.heard.lock().get_mut(node) {
+            let last = std::mem::replace(heard, Instant::now());
             self.lateness.lock().note(last.elapsed());
         }
     }
