@@ -40,7 +40,7 @@ pub(super) fn check_fully(id: TypeId, raw: &[u8]) -> Result<(), Error> {
     read(id, raw, View::default(), Verdict::default()).map(drop)
 }
 
-/// Does the same for a value that holds neither a message of the table nor JSON text, so that its depth does not matter.
+/// Checks a value that holds neither a message of the table nor JSON text, so that its depth does not matter.
 pub(super) fn check_flat_value(kind: Kind, payload: Payload) -> Result<(), Error> {
     let place = Place {
         version: Version::Elsewhere,
@@ -53,7 +53,7 @@ pub(super) fn check_flat_value(kind: Kind, payload: Payload) -> Result<(), Error
     reader.special(kind, payload, place)
 }
 
-/// Does the same for the set of an entry of `managedFields`.
+/// Checks that the `fieldsV1` of an entry of `managedFields` is valid JSON.
 pub(super) fn check_managed_fields(payload: Payload) -> Result<(), Error> {
     let mut reader = Reader {
         out: Verdict::default(),

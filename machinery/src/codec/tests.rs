@@ -325,6 +325,7 @@ fn nesting_is_bounded() {
     }
     assert!(value_to_proto(props, &value, &mut Vec::new()).is_err());
     assert!(proto_to_value(props, &raw).is_err());
+    assert!(check_readable(props, &raw).is_err());
 }
 
 #[test]
