@@ -161,6 +161,23 @@ impl Connection {
         Ok((sender, AbortOnDropHandle::new(tokio::spawn(connection))))
     }
 
+    /// Returns a sender on the open connection, or on a new one if that takes no more requests.
+    async fn ready_sender(&self) -> Result<SendRequest<Bytes>> {
+        let mut open = self.open.lock().await;
+        if let Some((sender, task)) = &*open
+            && !task.is_finished()
+            && let Ok(sender) = sender.clone().ready().await
+        {
+            return Ok(sender);
+        }
+        // After a GOAWAY, a stock kubelet too keeps its watches on the old connection until they end.
+        if let Some((_, task)) = open.take() {
+            task.detach();
+        }
+        let (sender, _) = open.insert(Box::pin(self.connect()).await?);
+        Ok(sender.clone().ready().await?)
+    }
+
     async fn send(&self, mut head: http::request::Builder, path: &str, body: Bytes) -> Result<Response<RecvStream>> {
         if let Some(node) = &self.node
             && head
@@ -171,15 +188,12 @@ impl Connection {
                 .header("impersonate-user", node)
                 .header("impersonate-group", "system:nodes");
         }
-        let sender = match &mut *self.open.lock().await {
-            Some((sender, task)) if !task.is_finished() => sender.clone(),
-            closed => closed.insert(Box::pin(self.connect()).await?).0.clone(),
-        };
+        let mut sender = self.ready_sender().await?;
         let request = head
             .uri(["https://kubernetes", path].concat())
             .header(header::USER_AGENT, "kubelet")
             .body(())?;
-        let (response, mut upload) = sender.ready().await?.send_request(request, body.is_empty())?;
+        let (response, mut upload) = sender.send_request(request, body.is_empty())?;
         if !body.is_empty() {
             upload.send_data(body, true)?;
         }
@@ -253,4 +267,60 @@ async fn whole_body(mut response: Response<RecvStream>) -> Result<Vec<u8>> {
 async fn text(response: Response<RecvStream>) -> Result<String> {
     let all = whole_body(response).await?;
     Ok(String::from_utf8(all).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use rcgen::{BasicConstraints, IsCa};
+    use tokio::net::TcpListener;
+    use tokio_rustls::TlsAcceptor;
+
+    /// Writes a CA into `directory`, and returns the TLS of a server that it has signed.
+    fn acceptor(directory: &Path) -> TlsAcceptor {
+        let key = KeyPair::generate().unwrap();
+        let mut authority = CertificateParams::default();
+        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        std::fs::write(directory.join("ca.crt"), authority.self_signed(&key).unwrap().pem()).unwrap();
+        std::fs::write(directory.join("ca.key"), key.serialize_pem()).unwrap();
+        let subject = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        let certificate = subject.signed_by(&key, &Issuer::from_params(&authority, &key)).unwrap();
+        let private_key = PrivatePkcs8KeyDer::from(key.serialize_der());
+        let config = rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![certificate.der().clone()], private_key.into())
+            .unwrap();
+        Arc::new(config).into()
+    }
+
+    #[tokio::test]
+    async fn after_a_goaway_requests_take_a_new_connection_and_watches_go_on() {
+        let directory = tempfile::tempdir().unwrap();
+        let acceptor = acceptor(directory.path());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = Server::new(listener.local_addr().unwrap(), directory.path()).unwrap();
+        let client = server.client("node", "nodes").unwrap();
+        // Each connection sends its GOAWAY before the head of its first response.
+        let respond_once = async || {
+            let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
+            let mut connection = h2::server::handshake(stream).await.unwrap();
+            let (_, mut responder) = connection.accept().await.unwrap().unwrap();
+            connection.graceful_shutdown();
+            let body = responder.send_response(Response::new(()), false).unwrap();
+            tokio::spawn(async move { while connection.accept().await.is_some() {} });
+            body
+        };
+        let exchanges = async {
+            let (mut events, watch) = tokio::join!(respond_once(), client.get("/watch", JSON, ""));
+            let (_body, second) = tokio::join!(respond_once(), client.get("/second", JSON, ""));
+            second.unwrap();
+            events.send_data("event".into(), true).unwrap();
+            assert_eq!(text(watch.unwrap()).await.unwrap(), "event");
+        };
+        let wait_max = std::time::Duration::from_secs(30);
+        tokio::time::timeout(wait_max, exchanges).await.unwrap();
+    }
 }
