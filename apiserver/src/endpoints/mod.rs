@@ -44,7 +44,6 @@ use keelson_status_pages::{StatusPages, accept_header};
 use keelson_stdx::log_level;
 pub use metrics::component_registry;
 pub use peer::Peer;
-pub use watch::LongFirstList;
 
 use crate::aggregation::Aggregation;
 use crate::audit::Audit;

@@ -35,12 +35,6 @@ const PROTOBUF_STREAM: &str = "application/vnd.kubernetes.protobuf;stream=watch"
 /// The unused capacity that an encoded event may keep.
 const SPARE_BYTES_MAX: usize = 8 << 10;
 
-/// An extension of a watch's response, which says that a component is about to read very many objects.
-#[derive(Clone, Copy)]
-pub struct LongFirstList {
-    pub events: usize,
-}
-
 pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
     let (labels, mut fields) = selectors(info)?;
     check_fields(r, &fields)?;
@@ -280,7 +274,6 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
     options.tenant = heavy::charged_tenant(&call.user).to_owned();
     let events = cacher.watch(options).await?;
     let backlog = crate::flow_control::pacing::Backlog(events.backlog());
-    let long_first_list = events.sends_long_list().then_some(LongFirstList { events: backlog.0 });
     let framer = Framer {
         direct,
         fields,
@@ -299,9 +292,6 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
     response.extensions_mut().insert(backlog);
     if let Some(long_turns) = crate::flow_control::pacing::LongTurns::for_user(&call.user) {
         response.extensions_mut().insert(long_turns);
-    }
-    if let Some(long_first_list) = long_first_list {
-        response.extensions_mut().insert(long_first_list);
     }
     let content_type = match wanted.encoding {
         Encoding::Protobuf => PROTOBUF_STREAM,

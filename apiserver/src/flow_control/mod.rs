@@ -8,7 +8,7 @@
 //! | 2 | [`lease_renewals`] | a node that renews its Lease, in a large cluster, and its first request after that | until the next round of 100 ms, and a renewal up to 20 s under overload; it never rejects | every renewal in a small cluster, and a node's second renewal at the same time |
 //! | 3 | [`fairness`] | every request, by its FlowSchema | until its priority level has free seats, for at most a quarter of its timeout; then 429 | the level `exempt`; logs, exec and the other streams except watches; renewals that step 2 has paced |
 //! | 4 | [`heavy`] | tenants with large objects, long computations, unread responses or very many requests | until the tenant's turn, within the request's timeout; 429 past the tenant's limits | requests of the level `exempt` wait only for their own tenant and get no 429; non-resource requests wait only if they are large themselves |
-//! | 5 | [`pacing`] | long lists, and the initial events of a watch | for one turn before the start, and one after each 64 KiB, or each MiB for the scheduler and the controllers | short responses; a response that is the only long one waits only before its start |
+//! | 5 | [`pacing`] | long lists, and the initial events of a watch | for one turn before the start, and one after each 64 KiB, or each MiB for the scheduler and the controllers | short responses; the very long first lists of the scheduler and the controllers, which [get a thread](encode_ahead); a response that is the only long one waits only before its start |
 //!
 //! Step 1 is [`FlowControl::enqueue_watch`]. It comes before impersonation, so that only a real node gets its privilege.
 //! A node with a certificate waits before the filters, whose state would take 6 KB for each waiting watch.
@@ -20,6 +20,7 @@
 //!
 //! A sixth mechanism must replace one of these.
 
+mod encode_ahead;
 pub mod fairness;
 pub mod heavy;
 mod lease_renewals;

@@ -6,6 +6,7 @@
 //!
 //! Such a client does hold its seats and a snapshot of the objects, so its response is broken off after a while.
 
+use super::encode_ahead::encode_ahead;
 use super::fairness::Seats;
 use bytes::Bytes;
 use http::Response;
@@ -28,6 +29,8 @@ use tokio::time::Instant;
 const TURN_BYTES: usize = 64 << 10;
 /// The same for a response with [`LongTurns`].
 const LONG_TURN_BYTES: usize = 1 << 20;
+/// A response with [`LongTurns`] and a longer [`Backlog`] than this is encoded on a thread of its own, and takes no turns.
+const FRAMES_IN_TURNS_MAX: usize = 10_000;
 /// The turns that one round grants for each thread of the runtime.
 const TURNS_PER_THREAD: usize = 2;
 
@@ -99,9 +102,14 @@ impl Pacer {
             return response;
         };
         self.backlog_count.fetch_add(1, Ordering::Relaxed);
-        let turn_bytes = match response.extensions().get::<LongTurns>() {
-            Some(_) => LONG_TURN_BYTES,
-            None => TURN_BYTES,
+        let has_long_turns = response.extensions().get::<LongTurns>().is_some();
+        let has_own_thread = has_long_turns && frames > FRAMES_IN_TURNS_MAX;
+        let turn_bytes = if has_own_thread {
+            usize::MAX
+        } else if has_long_turns {
+            LONG_TURN_BYTES
+        } else {
+            TURN_BYTES
         };
         response.map(|body| {
             let progress = Arc::new(Mutex::new(Some(BacklogProgress {
@@ -115,7 +123,12 @@ impl Pacer {
                 _seats: seats,
             })));
             let watchdog = tokio::spawn(drop_when_stalled(progress.clone())).abort_handle();
-            PacedBody::Backlog { progress, watchdog }.boxed()
+            let body = PacedBody::Backlog { progress, watchdog }.boxed();
+            if has_own_thread {
+                encode_ahead(body, frames)
+            } else {
+                body
+            }
         })
     }
 }
@@ -261,6 +274,30 @@ mod tests {
         let mut list = pacer.pace(response, None).into_body();
         let frames_in_one_turn = std::iter::from_fn(|| list.frame().now_or_never()?).count();
         assert_eq!(frames_in_one_turn, LONG_TURN_BYTES / TURN_BYTES);
+    }
+
+    #[tokio::test]
+    async fn only_a_very_long_list_with_long_turns_is_encoded_on_another_thread() {
+        let pacer = Pacer::start();
+        let runtime_thread = std::thread::current().id();
+        for (frame_count, has_long_turns, expected) in [
+            (FRAMES_IN_TURNS_MAX + 1, true, 0),
+            (FRAMES_IN_TURNS_MAX, true, 1),
+            (FRAMES_IN_TURNS_MAX + 1, false, 1),
+        ] {
+            let frames = (0..frame_count).map(move |_| {
+                let is_on_runtime = std::thread::current().id() == runtime_thread;
+                Ok::<_, BoxError>(Frame::data(Bytes::from(vec![u8::from(is_on_runtime)])))
+            });
+            let mut response = Response::new(StreamBody::new(futures::stream::iter(frames)).boxed());
+            response.extensions_mut().insert(Backlog(frame_count));
+            if has_long_turns {
+                response.extensions_mut().insert(LongTurns);
+            }
+            let received = pacer.pace(response, None).into_body().collect().await.unwrap();
+            assert!(received.to_bytes() == vec![expected; frame_count]);
+        }
+        assert_eq!(pacer.backlog_count.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]

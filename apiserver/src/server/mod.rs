@@ -2,12 +2,11 @@
 
 mod compose;
 mod dry_run;
-mod encode_ahead;
 
 pub use dry_run::dry_run;
 
 use crate::bootstrap::masters::MasterLease;
-use crate::endpoints::{Api, LongFirstList, Peer, StoreTrouble};
+use crate::endpoints::{Api, Peer, StoreTrouble};
 use crate::flow_control::fairness;
 use crate::options::Options;
 use crate::registry::Registry;
@@ -16,7 +15,6 @@ use crate::tls::{Caller, Tls};
 use crate::{bootstrap, connection, trace};
 use async_trait::async_trait;
 use compose::compose;
-use encode_ahead::encode_ahead;
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use keelson_api_common::UserInfo;
@@ -379,11 +377,7 @@ impl Transport for InMemory {
             return Err("the API server is stopping".into());
         }
         let api = self.api.clone();
-        let response = api.handle(self.peer.clone(), Ipv4Addr::LOCALHOST.into(), request).await;
-        Ok(match response.extensions().get() {
-            Some(&LongFirstList { events }) => response.map(|body| encode_ahead(body, events)),
-            None => response,
-        })
+        Ok(api.handle(self.peer.clone(), Ipv4Addr::LOCALHOST.into(), request).await)
     }
 }
 
