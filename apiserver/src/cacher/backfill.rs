@@ -10,7 +10,10 @@ use keelson_storage::{KeyValue, Revision, WatchItem};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most revisions that one read goes back, which take a few seconds. The nodes would list sooner than a longer read ends.
+const REVISIONS_MAX: Revision = 2_000_000;
+/// The time after which the store counts as stuck. While all nodes reconnect, even a short read can take a large part of it.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Cacher {
     /// Tries to make the history reach back to `revision`.
@@ -31,7 +34,7 @@ impl Cacher {
         };
         // First twice as far as needed: the next client may be a little further behind.
         for from in [revision.saturating_sub(loaded_at - revision).max(1), revision] {
-            if from <= *hopeless {
+            if from <= *hopeless || oldest - from > REVISIONS_MAX {
                 continue;
             }
             let read = tokio::time::timeout(READ_TIMEOUT, Box::pin(self.read_changes(from, oldest, room)));

@@ -27,6 +27,7 @@ mod follower;
 mod history;
 mod list;
 mod load;
+mod object_history;
 mod objects;
 mod options;
 mod retention;

@@ -604,6 +604,74 @@ async fn a_watch_of_an_unchanged_object_resumes_without_any_history() {
 }
 
 #[tokio::test]
+async fn a_watch_of_one_object_resumes_from_its_versions_after_the_history_has_forgotten_them() {
+    for change_count in 0..=object_history::VERSIONS_MAX + 1 {
+        let fixture = fixture();
+        let seen = fixture.put("ns", "changed", "x", "").await;
+        fixture.put("ns", "recreated", "x", "").await;
+        fixture.delete("ns", "recreated").await;
+        fixture.put("ns", "recreated", "y", "").await;
+        let mut expected = Vec::new();
+        for number in 0..change_count {
+            expected.push(fixture.put("ns", "changed", &number.to_string(), "").await);
+            fixture.put("ns", "other", &number.to_string(), "").await;
+        }
+        fixture.list(ListOptions::default()).await.unwrap();
+        // A history that has forgotten a change is not extended from the store.
+        fixture.cacher.state.lock().history.loaded_at = None;
+        let named = |name, is_of_component| WatchOptions {
+            namespace: "ns".into(),
+            fields: FieldSelector::parse(&format!("metadata.name={name}")).unwrap(),
+            is_of_component,
+            ..after(seen)
+        };
+        for options in [named("recreated", true), named("changed", false)] {
+            assert_eq!(next(&mut fixture.watch(options).await).await, "ERROR 410");
+        }
+        let mut watch = fixture.watch(named("changed", true)).await;
+        if change_count > object_history::VERSIONS_MAX {
+            assert_eq!(next(&mut watch).await, "ERROR 410");
+            continue;
+        }
+        expected.push(fixture.put("ns", "changed", "last", "").await);
+        for revision in expected {
+            assert_eq!(next(&mut watch).await, format!("MODIFIED changed@{revision}"));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backfill_outlasts_a_busy_runtime_and_is_not_tried_for_too_many_revisions() {
+    const PASS_OF_BUSY_RUNTIME: Duration = Duration::from_secs(11);
+    let fixture = fixture();
+    let first = fixture.put("ns", "a", "x", "").await;
+    let seen = fixture.put("ns", "a", "y", "").await;
+    let missed = fixture.put("ns", "a", "z", "").await;
+    fixture.cacher.loaded().await.unwrap();
+    let of_component = |revision| WatchOptions {
+        is_of_component: true,
+        ..after(revision)
+    };
+
+    let far_ahead = missed + 10_000_000;
+    fixture.cacher.state.lock().history = history::History::new(far_ahead, history::BYTES_MAX);
+    let started_at = tokio::time::Instant::now();
+    assert_eq!(next(&mut fixture.watch(of_component(first)).await).await, "ERROR 410");
+    assert_eq!(started_at.elapsed(), Duration::ZERO);
+
+    fixture.cacher.state.lock().history = history::History::new(missed, history::BYTES_MAX);
+    let mut opening = std::pin::pin!(fixture.cacher.watch(of_component(seen)));
+    let mut watch = loop {
+        if let std::task::Poll::Ready(watch) = futures::poll!(&mut opening) {
+            break watch.unwrap();
+        }
+        tokio::time::advance(PASS_OF_BUSY_RUNTIME).await;
+    };
+    assert!(started_at.elapsed() >= PASS_OF_BUSY_RUNTIME);
+    assert_eq!(next(&mut watch).await, format!("MODIFIED a@{missed}"));
+}
+
+#[tokio::test]
 async fn a_watch_that_catches_up_ends_after_every_write_before_it() {
     let f = fixture();
     let mut seen = f.put("ns", "a", "x", "").await;

@@ -1,6 +1,7 @@
 //! Watches: the past from memory, then what comes, until the timeout or until the client is too slow.
 
 use super::bookmark_slot::BookmarkSlot;
+use super::object_history::ObjectHistory;
 use super::objects::Objects;
 use super::options::{self, Read, Start};
 use super::select::Selection;
@@ -60,17 +61,20 @@ impl Cacher {
         let start = options::watch(&o)?;
         loop {
             let selection = self.selection(&o);
+            let mut object_history = None;
             let (after, initial) = match start {
                 Start::After(revision) => {
                     self.loaded().await?;
                     if o.catch_up && !seeded!(StaleCatchUp) {
                         self.at_least(Read::Newest).await?;
                     }
-                    let unchanged = self.unchanged_until(&selection, revision).filter(|_| o.is_of_component);
-                    if o.is_of_component && unchanged.is_none() {
-                        self.backfill(revision).await;
+                    if o.is_of_component {
+                        object_history = self.object_history(&selection, revision).await;
+                        if object_history.is_none() {
+                            self.backfill(revision).await;
+                        }
                     }
-                    (unchanged.unwrap_or(revision), Vec::new())
+                    (revision, Vec::new())
                 }
                 Start::Now => (self.at_least(Read::Newest).await?.1, Vec::new()),
                 Start::Initial { read, .. } => {
@@ -78,18 +82,10 @@ impl Cacher {
                     (revision, self.select(&objects, &selection).await)
                 }
             };
-            if let Some(watch) = self.attach(&o, start, selection, after, initial) {
+            if let Some(watch) = self.attach(&o, start, selection, after, initial, object_history) {
                 return Ok(watch);
             }
         }
-    }
-
-    /// The cache's revision, if the one object that is selected was last written at or before `revision`. Its watch needs no
-    /// history then.
-    fn unchanged_until(&self, selection: &Selection, revision: Revision) -> Option<Revision> {
-        let state = self.state.lock();
-        let object = state.objects.get(&selection.prefix).filter(|_| selection.exact)?;
-        (object.revision <= revision).then(|| state.revision.max(revision))
     }
 
     /// The time until a watch's next bookmark, which is due before the history forgets its place.
@@ -119,11 +115,16 @@ impl Cacher {
         selection: Selection,
         after: Revision,
         initial: Vec<Arc<Object>>,
+        object_history: Option<ObjectHistory>,
     ) -> Option<Watch> {
         let mut state = self.state.lock();
-        let past = state.history.concerning(after, selection.indexed());
-        if state.revision == 0 || past.is_none() && start != Start::After(after) {
+        let known_until = object_history.as_ref().map_or(after, |history| history.until);
+        let mut past = state.history.concerning(known_until, selection.indexed());
+        if state.revision == 0 || past.is_none() && start != Start::After(known_until) {
             return None;
+        }
+        if let (Some(past), Some(history)) = (&mut past, &object_history) {
+            past.splice(..0, &history.changes);
         }
         // What is known already fits whatever it is; the limit is on what comes while the client reads.
         let known = initial.len() + past.as_ref().map_or(0, Vec::len);
@@ -157,7 +158,7 @@ impl Cacher {
         };
         state.connected.insert(watcher.id, watcher.clone());
         let is_of_node = o.is_projected && (!watcher.is_wide() || state.objects.len() < QUEUE_MIN);
-        // Such a watch resumes by `unchanged_until`. A stock kubelet has one for each ConfigMap and Secret of its pods.
+        // Such a watch resumes by `object_history`. A stock kubelet has one for each ConfigMap and Secret of its pods.
         let is_of_existing_object = watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some();
         let needs_bookmarks = !(o.is_of_component && is_of_existing_object);
         let (deadline, pause) = (o.deadline(), self.bookmark_pause(&state, is_of_node));
@@ -205,11 +206,6 @@ impl Watch {
     /// How many events are ready.
     pub fn backlog(&self) -> usize {
         self.initial.len() + usize::from(self.after_initial.is_some()) + self.watcher.queue.lock().len()
-    }
-
-    /// Returns whether it is one of those that [`Cacher::sends_long_list`] reports.
-    pub fn sends_long_list(&self) -> bool {
-        self.long_list.is_some()
     }
 
     /// The next event. It may be cancelled.
