@@ -10,7 +10,7 @@ use keelson_storage::{KeyValue, Revision, WatchItem};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The most revisions that one read goes back, which take a few seconds. The nodes would list sooner than a longer read ends.
+/// The most revisions that one read goes back. The watches wait for the read, so beyond this they are better off with a list.
 const REVISIONS_MAX: Revision = 2_000_000;
 /// The time after which the store counts as stuck. While all nodes reconnect, even a short read can take a large part of it.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);

@@ -607,10 +607,15 @@ async fn a_watch_of_an_unchanged_object_resumes_without_any_history() {
 async fn a_watch_of_one_object_resumes_from_its_versions_after_the_history_has_forgotten_them() {
     for change_count in 0..=object_history::VERSIONS_MAX + 1 {
         let fixture = fixture();
+        let before_damage = fixture.put("ns", "repaired", "x", "").await;
         let seen = fixture.put("ns", "changed", "x", "").await;
         fixture.put("ns", "recreated", "x", "").await;
         fixture.delete("ns", "recreated").await;
         fixture.put("ns", "recreated", "y", "").await;
+        let damage = Bytes::from("not a pod");
+        let key = b"/registry/pods/ns/repaired";
+        fixture.store.put(key, damage, before_damage, 0).await.unwrap();
+        fixture.put("ns", "repaired", "y", "").await;
         let mut expected = Vec::new();
         for number in 0..change_count {
             expected.push(fixture.put("ns", "changed", &number.to_string(), "").await);
@@ -625,7 +630,12 @@ async fn a_watch_of_one_object_resumes_from_its_versions_after_the_history_has_f
             is_of_component,
             ..after(seen)
         };
-        for options in [named("recreated", true), named("changed", false)] {
+        for options in [
+            named("recreated", true),
+            named("repaired", true),
+            named("absent", true),
+            named("changed", false),
+        ] {
             assert_eq!(next(&mut fixture.watch(options).await).await, "ERROR 410");
         }
         let mut watch = fixture.watch(named("changed", true)).await;
