@@ -1,9 +1,9 @@
-//! Extends the history of a newly loaded cache into the past, from the store's.
+//! Extends the history of a cache into the past, from the store's.
 //!
-//! After a restart every node resumes its watches at a revision from before the load. Without this they would all list
-//! everything again at once.
+//! After a restart or a partition, every node resumes its watches at a revision that the history does not reach. Without
+//! this they would all list everything again at once.
 
-use super::history::Change;
+use super::history::{Change, History};
 use super::{Cacher, Object, PROGRESS_INTERVAL};
 use keelson_storage::encryption::require_plain;
 use keelson_storage::{KeyValue, Revision, WatchItem};
@@ -18,25 +18,25 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 impl Cacher {
     /// Tries to make the history reach back to `revision`.
     pub(super) async fn backfill(&self, revision: Revision) {
-        let missing = || {
-            let history = &self.state.lock().history;
-            let loaded_at = history
-                .loaded_at
-                .filter(|_| revision < history.oldest && self.kind.custom().is_none())?;
-            Some((loaded_at, history.oldest, history.room()))
-        };
-        if missing().is_none() {
+        let is_missing = |history: &History| revision < history.oldest && !history.overflows(Instant::now());
+        if self.kind.custom().is_some() || !is_missing(&self.state.lock().history) {
             return;
         }
         let mut hopeless = self.backfill_floor.lock().await;
-        let Some((loaded_at, oldest, room)) = missing() else {
-            return;
+        let (newest, oldest, room) = {
+            let state = self.state.lock();
+            if !is_missing(&state.history) {
+                return;
+            }
+            (state.revision, state.history.oldest, state.history.room())
         };
         // First twice as far as needed: the next client may be a little further behind.
-        for from in [revision.saturating_sub(loaded_at - revision).max(1), revision] {
+        let twice_as_far = revision.saturating_sub(newest.saturating_sub(revision)).max(1);
+        for from in [twice_as_far, revision] {
             if from <= *hopeless || oldest - from > REVISIONS_MAX {
                 continue;
             }
+            self.state.lock().history.keep_all(Instant::now());
             let read = tokio::time::timeout(READ_TIMEOUT, Box::pin(self.read_changes(from, oldest, room)));
             let Ok(Some(mut changes)) = read.await else {
                 *hopeless = from;
@@ -46,6 +46,7 @@ impl Cacher {
             let history = &mut self.state.lock().history;
             if history.oldest == oldest {
                 history.prepend(from, changes);
+                history.keep_all(Instant::now());
             }
             return;
         }

@@ -57,8 +57,10 @@ pub(super) struct History {
     pub bytes_max: usize,
     /// A watch may start at this revision or later.
     pub oldest: Revision,
-    /// The revision of the cache's load, until a change has been forgotten.
-    pub loaded_at: Option<Revision>,
+    /// The time until which no change is forgotten for its age.
+    kept_until: Option<Instant>,
+    /// When it last forgot a change for lack of memory.
+    last_overflow: Option<Instant>,
     /// When it was last shortened to make room for other kinds, and to which age.
     last_shortened: Option<(Instant, Duration)>,
 }
@@ -68,7 +70,6 @@ impl History {
         History {
             bytes_max,
             oldest: revision,
-            loaded_at: Some(revision),
             ..History::default()
         }
     }
@@ -81,8 +82,23 @@ impl History {
         self.trim(now);
     }
 
+    /// Makes all changes that it holds count as new, so that they outlast a backfill and the watches that wait for it.
+    pub fn keep_all(&mut self, now: Instant) {
+        self.kept_until = Some(now + AGE_MAX);
+    }
+
+    /// Returns whether it has lately forgotten changes for lack of memory. Earlier ones would then not stay either.
+    pub fn overflows(&self, now: Instant) -> bool {
+        self.last_overflow
+            .is_some_and(|time| now.saturating_duration_since(time) < AGE_MAX)
+    }
+
     /// Adds all changes after `from` and up to `oldest`.
     pub fn prepend(&mut self, from: Revision, changes: Vec<Change>) {
+        // A transaction gives several changes one revision, and only the first of them may have been forgotten.
+        while self.changes.front().is_some_and(|first| first.revision <= self.oldest) {
+            self.forget_oldest();
+        }
         self.oldest = from;
         for change in changes.into_iter().rev() {
             self.bytes += change.size_bytes();
@@ -103,8 +119,13 @@ impl History {
 
     /// Forgets what no watch may start from any more.
     pub fn trim(&mut self, now: Instant) {
-        while self.bytes > self.bytes_max || (self.changes.len() > CHANGES_MIN && self.reaches_beyond(now, AGE_MAX)) {
+        let is_kept = self.kept_until.is_some_and(|time| now < time);
+        while !is_kept && self.changes.len() > CHANGES_MIN && self.reaches_beyond(now, AGE_MAX) {
             self.forget_oldest();
+        }
+        while self.bytes > self.bytes_max {
+            self.forget_oldest();
+            self.last_overflow = Some(now);
         }
     }
 
@@ -113,6 +134,7 @@ impl History {
         while self.bytes > bytes_min && self.reaches_beyond(now, age) {
             self.forget_oldest();
             self.last_shortened = Some((now, age));
+            self.last_overflow = Some(now);
         }
     }
 
@@ -124,7 +146,6 @@ impl History {
     fn forget_oldest(&mut self) {
         if let Some(first) = self.changes.pop_front() {
             self.oldest = first.revision;
-            self.loaded_at = None;
             self.bytes -= first.size_bytes();
             self.marks.pop_front();
         }
@@ -157,5 +178,53 @@ impl History {
         }
         let (time, age) = self.last_shortened?;
         (now.saturating_duration_since(time) < AGE_MAX).then_some(age)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(revision: Revision, at: Instant) -> Change {
+        Change {
+            revision,
+            at,
+            before: None,
+            after: None,
+        }
+    }
+
+    #[test]
+    fn a_kept_history_forgets_changes_only_for_lack_of_memory() {
+        let start = Instant::now();
+        let mut history = History::new(0, 1000 * size_of::<Change>());
+        (1..=1000).for_each(|revision| history.push(change(revision, start)));
+        history.keep_all(start + AGE_MAX);
+
+        let while_kept = start + AGE_MAX * 3 / 2;
+        history.trim(while_kept);
+        assert_eq!((history.oldest, history.overflows(while_kept)), (0, false));
+        history.push(change(1001, while_kept));
+        assert_eq!((history.oldest, history.overflows(while_kept)), (1, true));
+
+        let later = start + AGE_MAX * 3;
+        history.trim(later);
+        assert_eq!((history.changes.len(), history.overflows(later)), (CHANGES_MIN, false));
+    }
+
+    #[test]
+    fn a_backfill_does_not_repeat_the_rest_of_a_partly_forgotten_transaction() {
+        let now = Instant::now();
+        let mut history = History::new(0, BYTES_MAX);
+        for revision in [1, 2, 2, 3] {
+            history.push(change(revision, now));
+        }
+        history.forget_oldest();
+        history.forget_oldest();
+        history.prepend(0, [1, 2, 2].map(|revision| change(revision, now)).into());
+        let revisions = Vec::from_iter(history.changes.iter().map(|change| change.revision));
+        assert_eq!(revisions, [1, 2, 2, 3]);
+        assert_eq!(history.marks.len(), 4);
+        assert_eq!(history.size_bytes(), 4 * size_of::<Change>());
     }
 }

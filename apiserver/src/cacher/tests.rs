@@ -622,8 +622,7 @@ async fn a_watch_of_one_object_resumes_from_its_versions_after_the_history_has_f
             fixture.put("ns", "other", &number.to_string(), "").await;
         }
         fixture.list(ListOptions::default()).await.unwrap();
-        // A history that has forgotten a change is not extended from the store.
-        fixture.cacher.state.lock().history.loaded_at = None;
+        *fixture.cacher.backfill_floor.lock().await = Revision::MAX;
         let named = |name, is_of_component| WatchOptions {
             namespace: "ns".into(),
             fields: FieldSelector::parse(&format!("metadata.name={name}")).unwrap(),
@@ -646,6 +645,46 @@ async fn a_watch_of_one_object_resumes_from_its_versions_after_the_history_has_f
         expected.push(fixture.put("ns", "changed", "last", "").await);
         for revision in expected {
             assert_eq!(next(&mut watch).await, format!("MODIFIED changed@{revision}"));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_components_watch_resumes_after_the_history_has_forgotten_its_changes_for_their_age() {
+    const CHANGE_COUNT: usize = 300;
+    let an_hour_later = || Instant::now() + Duration::from_secs(3600);
+    for lacks_memory in [false, true] {
+        let fixture = fixture();
+        let seen = fixture.put("ns", "first", "x", "n0").await;
+        fixture.cacher.loaded().await.unwrap();
+        let mut expected = Vec::new();
+        for number in 0..CHANGE_COUNT {
+            let name = format!("p{number}");
+            let revision = fixture.put("ns", &name, "x", &format!("n{}", number % 2)).await;
+            expected.extend((number % 2 == 0).then(|| format!("ADDED {name}@{revision}")));
+        }
+        fixture.list(ListOptions::default()).await.unwrap();
+        if lacks_memory {
+            let history = &mut fixture.cacher.state.lock().history;
+            history.shorten(an_hour_later(), history::AGE_MAX, 0);
+        }
+        fixture.cacher.state.lock().history.trim(an_hour_later());
+        let pods_of_node = |is_of_component| WatchOptions {
+            fields: FieldSelector::parse("spec.nodeName=n0").unwrap(),
+            is_of_component,
+            ..after(seen)
+        };
+        assert_eq!(next(&mut fixture.watch(pods_of_node(false)).await).await, "ERROR 410");
+
+        let mut watch = fixture.watch(pods_of_node(true)).await;
+        if lacks_memory {
+            assert_eq!(next(&mut watch).await, "ERROR 410");
+            continue;
+        }
+        let revision = fixture.put("ns", "last", "x", "n0").await;
+        expected.push(format!("ADDED last@{revision}"));
+        for event in expected {
+            assert_eq!(next(&mut watch).await, event);
         }
     }
 }
