@@ -28,6 +28,14 @@ impl Cacher {
         object
     }
 
+    fn load_next_of_list(&self, kv: &KeyValue, packer: &mut Option<Packer>) -> Arc<Object> {
+        let mut object = Object::load(&self.kind, kv, "");
+        if let Some(packer) = packer {
+            packer.pack_next_of_list(&mut object.value);
+        }
+        Arc::new(object)
+    }
+
     /// The outer error is the store's, the inner one that of a conversion webhook.
     pub(super) async fn load(self: &Arc<Self>) -> Result<Result<(), ApiError>, Error> {
         let (mut objects, mut packers, end) =
@@ -80,7 +88,7 @@ impl Cacher {
         for share in page.chunks(page.len().div_ceil(threads).max(OBJECTS_PER_THREAD_MIN)) {
             let (cacher, share, mut packer) = (self.clone(), share.to_vec(), packers.pop().or_else(|| self.packer()));
             shares.push(compute(share.len(), move || {
-                let objects = Vec::from_iter(share.iter().map(|kv| Arc::new(cacher.load_object(kv, &mut packer))));
+                let objects = Vec::from_iter(share.iter().map(|kv| cacher.load_next_of_list(kv, &mut packer)));
                 (objects, packer)
             }));
         }

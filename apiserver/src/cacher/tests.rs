@@ -361,6 +361,24 @@ async fn a_deleted_event_carries_the_last_state_under_the_new_revision() {
 }
 
 #[tokio::test]
+async fn loaded_pods_share_what_they_have_in_common_with_their_neighbours() {
+    const PODS_PER_OWNER: u128 = 10;
+    let fixture = fixture();
+    let mut expected = Vec::new();
+    for number in 0..400 {
+        let name = format!("p{number:03}");
+        let owner = (number / PODS_PER_OWNER + 3).wrapping_pow(101);
+        let label = owner.to_string().repeat(100);
+        fixture.put("ns", &name, &label, "n").await;
+        expected.push(pod("ns", &name, &label, "n"));
+    }
+    let items = fixture.list(ListOptions::default()).await.unwrap().items;
+    assert!(items.iter().map(|object| object.value.unpack()).eq(expected));
+    let held_bytes = items.last().unwrap().value.held_bytes();
+    assert!(held_bytes < 20, "{held_bytes}");
+}
+
+#[tokio::test]
 async fn watch_list_ends_its_initial_events_with_a_bookmark() {
     let f = fixture();
     f.put("ns", "a", "x", "").await;

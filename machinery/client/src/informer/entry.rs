@@ -45,9 +45,9 @@ impl Recent {
         })
     }
 
-    fn compact(self: &Arc<Self>, object: Stored, json: &str) -> Arc<Compact> {
+    fn compact(self: &Arc<Self>, object: Stored, json: &str, pack: fn(&mut Packer, &mut Packed)) -> Arc<Compact> {
         let mut json = Bytes::copy_from_slice(json.as_bytes()).into();
-        self.packer.lock().pack(&mut json);
+        pack(&mut self.packer.lock(), &mut json);
         Arc::new(Compact {
             recent: self.clone(),
             json,
@@ -57,7 +57,7 @@ impl Recent {
 
     /// The entry of an object that `decode` has made of `json`.
     pub fn entry(self: &Arc<Self>, object: Stored, json: &str) -> Entry {
-        let compact = self.compact(object, json);
+        let compact = self.compact(object, json, Packer::pack);
         self.push(&compact, 1);
         Entry::Compact(compact)
     }
@@ -67,9 +67,9 @@ impl Recent {
         objects >= self.queue.lock().capacity
     }
 
-    /// Lends an entry whose object is decoded only meanwhile.
+    /// Lends the entry of a list's next object, which is decoded only meanwhile.
     pub fn with_brief_entry(self: &Arc<Self>, object: Stored, json: &str, insert: impl FnOnce(Entry)) {
-        let compact = self.compact(object, json);
+        let compact = self.compact(object, json, Packer::pack_next_of_list);
         insert(Entry::Compact(compact.clone()));
         *compact.decoded.lock() = None;
     }
@@ -128,6 +128,27 @@ mod tests {
         };
         // The packer learns from the first megabyte.
         assert!(std::iter::repeat_with(held_bytes).take(1000).any(|bytes| bytes < 400));
+    }
+
+    #[test]
+    fn the_objects_of_a_list_share_what_they_have_in_common_with_their_neighbours() {
+        const OBJECTS_PER_OWNER: u128 = 10;
+        let recent = Recent::new(decode::<Slim>, 0);
+        let mut entries = Vec::new();
+        for number in 0..1000 {
+            let owner = (number / OBJECTS_PER_OWNER + 3).wrapping_pow(101);
+            let name = format!("{}-{number}", owner.to_string().repeat(100));
+            let json = format!(r#"{{"metadata": {{"name": "{name}"}}}}"#);
+            let object = decode::<Slim>(json.as_bytes()).unwrap().into();
+            recent.with_brief_entry(object, &json, |entry| entries.push((name, entry)));
+        }
+        for (name, entry) in &entries {
+            assert_eq!(entry.peek().unwrap().object_meta().name.as_ref(), Some(name));
+        }
+        let Some((_, Entry::Compact(last))) = entries.last() else {
+            unreachable!()
+        };
+        assert!(last.json.held_bytes() < 20, "{}", last.json.held_bytes());
     }
 
     #[test]
