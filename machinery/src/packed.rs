@@ -7,7 +7,7 @@
 //! others are kept as their differences from it, which are several times as fast to compute and to apply.
 
 mod dictionary;
-mod difference;
+pub(crate) mod difference;
 
 use bytes::Bytes;
 use dictionary::NewestValues;

@@ -6,6 +6,7 @@
 use super::{PAYLOAD_BYTES_MAX, malformed};
 use crate::codec::Error;
 use crate::codec::wire::{self, Records};
+use crate::packed::difference::common_prefix_length;
 use std::collections::HashMap;
 
 /// A shorter copy takes more bytes than it saves.
@@ -14,10 +15,6 @@ const COPY_BYTES_MIN: usize = 8;
 /// A copy begins only where an object or a member does.
 fn ends_token(byte: &u8) -> bool {
     matches!(byte, b'{' | b',')
-}
-
-fn common_prefix(a: &[u8], b: &[u8]) -> usize {
-    a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
 /// The patch that makes `new` of `old`, in linear time.
@@ -40,7 +37,7 @@ pub(super) fn between(old: &[u8], new: &[u8]) -> Vec<u8> {
             // The last copy may have ended within this token.
             let at = start.max(written);
             let from = offset + at - start;
-            let len = common_prefix(&old[from..], &new[at..]);
+            let len = common_prefix_length(&old[from..], &new[at..]);
             if len >= COPY_BYTES_MIN {
                 add(&new[written..at], &mut patch);
                 wire::put_int(1, from as i64, &mut patch);

@@ -7,7 +7,7 @@
 use crate::codec::wire::{put_varint, varint};
 use bytes::Bytes;
 
-/// A copy is found by this many equal bytes.
+/// A copy is found by one equal word, which has eight bytes.
 const WORD_BYTES: usize = size_of::<u64>();
 /// The index has the word at every fourth position. A copy that begins between two of them is extended backwards.
 const INDEX_STRIDE: usize = 4;
@@ -29,7 +29,8 @@ fn slot_of(word: u64) -> usize {
     (word.wrapping_mul(ODD_MULTIPLIER) >> (u64::BITS - INDEX_BITS)) as usize
 }
 
-fn common_prefix_length(left: &[u8], right: &[u8]) -> usize {
+/// Returns the number of bytes at the start of both slices that are equal.
+pub(crate) fn common_prefix_length(left: &[u8], right: &[u8]) -> usize {
     let mut length = 0;
     for (left_word, right_word) in left.as_chunks::<WORD_BYTES>().0.iter().zip(right.as_chunks().0) {
         let different_bits = u64::from_le_bytes(*left_word) ^ u64::from_le_bytes(*right_word);
@@ -138,7 +139,7 @@ mod tests {
     use proptest::sample::Index;
     use proptest::test_runner::RngSeed;
 
-    /// An edit replaces up to so many bytes at some position by others.
+    /// Returns lists of edits. Each has a position, the number of bytes to remove there, and the bytes to insert.
     fn edits() -> impl Strategy<Value = Vec<(Index, usize, Vec<u8>)>> {
         vec((any::<Index>(), 0..40_usize, vec(0..3_u8, 0..40)), 0..8)
     }
