@@ -176,7 +176,7 @@ pub struct Cacher {
     /// Locked before `state`.
     broadcasts: broadcast::Broadcasts,
     audience: Arc<broadcast::Audience>,
-    /// Held during a backfill. One from this revision has failed.
+    /// Held during a backfill. None is tried from this revision or an earlier one, because one has failed.
     backfill_floor: tokio::sync::Mutex<Revision>,
     counts: statistics::Counts,
 }

@@ -707,6 +707,29 @@ async fn a_components_watch_resumes_after_the_history_has_forgotten_its_changes_
     }
 }
 
+#[tokio::test]
+async fn watches_from_each_revision_in_turn_cause_few_failing_backfills() {
+    const CHANGE_COUNT: usize = 1000;
+    let fixture = fixture();
+    let mut revisions = Vec::new();
+    for number in 0..CHANGE_COUNT {
+        revisions.push(fixture.put("ns", "a", &number.to_string(), "").await);
+    }
+    fixture.cacher.loaded().await.unwrap();
+    fixture.cacher.state.lock().history.bytes_max = 0;
+    // Each failed read moves the floor.
+    let mut floors = std::collections::BTreeSet::new();
+    for revision in &revisions[..CHANGE_COUNT - 1] {
+        let options = WatchOptions {
+            is_of_component: true,
+            ..after(*revision)
+        };
+        assert_eq!(next(&mut fixture.watch(options).await).await, "ERROR 410");
+        floors.insert(*fixture.cacher.backfill_floor.lock().await);
+    }
+    assert!((2..50).contains(&floors.len()), "{}", floors.len());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_backfill_outlasts_a_busy_runtime_and_is_not_tried_for_too_many_revisions() {
     const PASS_OF_BUSY_RUNTIME: Duration = Duration::from_secs(11);
