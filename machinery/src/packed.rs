@@ -78,7 +78,11 @@ impl Packed {
         let original = match &**reference {
             Reference::Dictionary(dictionary) => self.decompress(dictionary),
             Reference::FirstOfRun(first) => LAST_RUN.with_borrow_mut(|(last_reference, base)| {
-                if last_reference.as_ptr() != Arc::as_ptr(reference) {
+                let is_remembered = last_reference.as_ptr() == Arc::as_ptr(reference);
+                #[cfg(feature = "seeded-bugs")]
+                let is_remembered =
+                    is_remembered || !base.is_empty() && keelson_bugs::on(keelson_bugs::Bug::DifferenceFromWrongObject);
+                if !is_remembered {
                     *base = first.unpack();
                     *last_reference = Arc::downgrade(reference);
                 }

@@ -50,6 +50,7 @@ impl Cacher {
             });
             object = before;
         }
+        changes.pop_if(|_| seeded!(ObjectHistorySkipsVersion));
         changes.reverse();
         Some(ObjectHistory { changes, until })
     }

@@ -89,6 +89,8 @@ bugs! {
         "The catch-up of a standby ends where the watch cache stands, which may be behind the store."
     BackfillSkipsEvent "backfill-skips-event"
         "A watch from before the API server's start misses the last change before that start."
+    ObjectHistorySkipsVersion "object-history-skips-version"
+        "A watch of one object that resumes from that object's own versions misses the oldest of them."
     BatchDropsDeletion "batch-drops-deletion"
         "A batched watch leaves out deletions."
     CachedWriteUnconfirmed "cached-write-unconfirmed"
@@ -111,15 +113,18 @@ bugs! {
         "Leases keep aging while a stalled disk keeps their renewals from being served."
     ResetKeepsSeat "reset-keeps-seat"
         "A request whose stream is reset keeps its seats in priority and fairness."
+    DifferenceFromWrongObject "difference-from-wrong-object"
+        "An object that is kept as a difference is rebuilt from the one that its thread had remembered for other objects."
 }
 
 impl Bug {
     /// The bugs that need a state which random faults hardly reach. A directed test catches each, instead of the gate.
-    pub const DIRECTED: [Bug; 4] = [
+    pub const DIRECTED: [Bug; 5] = [
         Bug::RepairIgnoresTerm,
         Bug::RepairDropsRecord,
         Bug::LeaseExpiresInStall,
         Bug::ResetKeepsSeat,
+        Bug::DifferenceFromWrongObject,
     ];
 
     /// The bug with this name.

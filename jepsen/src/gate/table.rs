@@ -295,6 +295,14 @@ pub fn rows() -> Vec<Row> {
             ..USUAL
         },
         Row {
+            bug: Bug::ObjectHistorySkipsVersion,
+            program: Program::Keelson,
+            workloads: &["kube-watch"],
+            faults: &["kill-apiserver"],
+            expect: &[("kube", &["lost-event"])],
+            ..USUAL
+        },
+        Row {
             bug: Bug::BatchDropsDeletion,
             program: Program::Keelson,
             workloads: &["kube-watchlist"],

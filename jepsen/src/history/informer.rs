@@ -28,12 +28,22 @@ pub struct InformerStart {
     pub prefix: String,
     /// Only objects with this label `color`; empty for all.
     pub color: String,
+    /// The name of the only object that is watched; empty for all. Such a watch starts at a revision.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
     pub resource_version: String,
     pub resource_version_match: String,
     pub send_initial_events: bool,
     pub bookmarks: bool,
     /// `timeoutSeconds`: the server ends the watch after it.
     pub timeout_s: u64,
+}
+
+impl InformerStart {
+    /// Returns whether the watch covers objects of this name.
+    pub fn selects_name(&self, name: &str) -> bool {
+        self.name.is_empty() || self.name == name
+    }
 }
 
 /// A line: one event of the stream, or what the client did.

@@ -55,6 +55,7 @@ fn the_gate_catches_the_bugs_of_the_caches_and_the_write_queue() {
         Bug::EvictedBeforeWritten,
         Bug::ScanSkipsQueue,
         Bug::AdmissionFactsStale,
+        Bug::ObjectHistorySkipsVersion,
     ] {
         let mut command = runner.command(&format!("gate --bug {} --no-clean --out gate", bug.name()));
         command.arg("--binary").arg(kvstore_with_bugs());
@@ -93,6 +94,10 @@ fn directed_tests_catch_the_bugs_that_the_gate_leaves_out() {
             Bug::ResetKeepsSeat => (
                 "-p keelson-apiserver --test api",
                 "fairness::reset_writes_of_one_connection_free_their_seats",
+            ),
+            Bug::DifferenceFromWrongObject => (
+                "-p keelson-machinery --lib",
+                "packed::tests::the_values_of_runs_are_read_in_any_order_and_after_the_others_are_gone",
             ),
             _ => panic!("{bug:?} has no directed test"),
         };

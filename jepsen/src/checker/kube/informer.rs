@@ -2,7 +2,7 @@
 
 use super::Told;
 use super::initial;
-use super::truth::{Floor, Transition, Truth};
+use super::truth::{Change, Floor, Object, Transition, Truth};
 use crate::history::{InformerKind, InformerRecord, InformerStart, Seen};
 use std::collections::{BTreeMap, HashSet};
 
@@ -29,6 +29,12 @@ impl<'a> Stream<'a> {
             Line::Event(_, seen) => Some(*seen),
             Line::Bookmark { .. } => None,
         })
+    }
+
+    /// Returns the event that the stream must have for a change, if the change concerns its selectors.
+    fn transition_of<'c>(&self, change: &Change<'c>) -> Option<(Transition, Object<'c>)> {
+        let transition = change.transition(&self.start.color);
+        transition.filter(|_| self.start.selects_name(change.name))
     }
 
     pub(super) fn begin_ns(&self) -> u64 {
@@ -101,7 +107,6 @@ pub(super) fn check(stream: &Stream<'_>, truth: &Truth<'_>, floor: &Floor, told:
 
 /// Exactly the transitions after `from`, and bookmarks between them.
 fn transitions(stream: &Stream<'_>, from: i64, lines: &[Line<'_>], truth: &Truth<'_>, told: &mut Told) {
-    let color = stream.start.color.as_str();
     let mut sent: HashSet<(i64, &str)> = HashSet::new();
     let (mut last, mut bookmark) = (from, from);
     for line in lines {
@@ -139,7 +144,7 @@ fn transitions(stream: &Stream<'_>, from: i64, lines: &[Line<'_>], truth: &Truth
     }
     let proven = last.max(bookmark);
     for change in truth.between(from + 1, proven) {
-        let Some((transition, _)) = change.transition(color) else {
+        let Some((transition, _)) = stream.transition_of(change) else {
             continue;
         };
         if !sent.contains(&(change.rv, change.name)) {
@@ -174,7 +179,7 @@ fn event(stream: &Stream<'_>, transition: Transition, seen: &Seen, truth: &Truth
         }
         return;
     };
-    match change.transition(&stream.start.color) {
+    match stream.transition_of(change) {
         None => {
             let message = format!("{transition:?} {seen:?}, which the selector never met: {change:?}");
             stream.fail("phantom-event", &message, told);

@@ -107,7 +107,7 @@ fn converge(evidence: &Evidence, ops: &[&Op], truth: &Truth<'_>, told: &mut Told
         let follows = !streams.is_empty()
             && streams
                 .iter()
-                .all(|s| s.start.prefix == truth.prefix && s.start.color.is_empty());
+                .all(|s| s.start.prefix == truth.prefix && s.start.color.is_empty() && s.start.selects_name("last"));
         if follows && !streams.iter().any(|s| s.objects().any(|o| o.name == "last")) {
             let message = format!("{client} never saw the object that was written after healing");
             told.fail("not-converged", message, vec![last.index], client);

@@ -76,6 +76,27 @@ fn selectors_make_transitions() {
 }
 
 #[test]
+fn a_watch_by_name_has_all_events_of_its_object_and_no_others() {
+    let by_name = |is_sent: fn(&str, i64) -> bool| {
+        let mut kube = watched(1, 6, "", Content::None);
+        lines(&mut kube).retain_mut(|line| match &mut line.what {
+            InformerKind::Start(start) => {
+                start.name = "a".to_owned();
+                true
+            }
+            InformerKind::Added { object } | InformerKind::Modified { object } | InformerKind::Deleted { object } => {
+                is_sent(&object.name, object.rv)
+            }
+            _ => true,
+        });
+        kube
+    };
+    passes(&KubeChecker, &by_name(|name, _| name == "a").evidence());
+    anomaly(&by_name(|name, revision| name == "a" && revision != 4), "lost-event");
+    anomaly(&by_name(|_, _| true), "phantom-event");
+}
+
+#[test]
 fn nothing_is_left_out_or_comes_again() {
     let mut lost = watched(1, 6, "", Content::None);
     lines(&mut lost).remove(2);

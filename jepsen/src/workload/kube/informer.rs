@@ -168,6 +168,9 @@ fn query(start: &InformerStart) -> String {
     if !start.color.is_empty() {
         all.push(format!("labelSelector=color%3D{}", start.color));
     }
+    if !start.name.is_empty() {
+        all.push(format!("fieldSelector=metadata.name%3D{}", start.name));
+    }
     all.join("&")
 }
 

@@ -80,6 +80,7 @@
 //!   rv of the content: as for lists (`""` newest, `"0"` any, else not older). From `"0"` and `""` without
 //!   `sendInitialEvents` the end of the content is not told: there is a revision `R` such that the first events are the
 //!   content at `R` and the rest are the transitions after `R`.
+//! - One more client of `kube-watch` selects an object by its name, always from a revision. It gets only that object's events.
 //! - Bookmarks never go back, and nothing at or below one comes after it.
 //! - A watch may be refused or ended by 410 when `S` is not among what the server remembers; never by leaving out events.
 //! - After healing every informer reaches the end of the workload: the run's last operations write an object `last` in
@@ -96,6 +97,7 @@ pub mod identity;
 mod informer;
 mod lease;
 mod object;
+mod one_object;
 mod page;
 mod rv;
 mod setup;

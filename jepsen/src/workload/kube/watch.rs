@@ -107,7 +107,16 @@ impl Workload for KubeWatch {
             });
         let standby = Client::new(env, &access, self.name, 4_000, &self.values);
         let standby: Worker = Box::pin(super::catch_up::run(standby, access.clone()));
-        clients.chain(informers).chain(batched).chain([standby]).collect()
+        let by_name = (!self.initial).then(|| -> Worker {
+            let client = Client::new(env, &access, self.name, 5_000, &self.values);
+            Box::pin(super::one_object::run(client, access.clone(), self.name))
+        });
+        clients
+            .chain(informers)
+            .chain(batched)
+            .chain([standby])
+            .chain(by_name)
+            .collect()
     }
 
     fn finals<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {
