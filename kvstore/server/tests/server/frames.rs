@@ -211,8 +211,18 @@ async fn wait_for_pending_proposals(server: &Server, expected: f64) {
         let page = crate::plain::get(&url, "/metrics").await;
         crate::metrics::value(&page.body, "etcd_server_proposals_pending")
     };
-    let wait = async { while pending().await != expected {} };
-    tokio::time::timeout(BOUND, wait).await.unwrap();
+    let mut counts = Vec::new();
+    let wait = async {
+        while counts.last() != Some(&expected) {
+            counts.push(pending().await);
+            counts.dedup();
+        }
+    };
+    let outcome = tokio::time::timeout(BOUND, wait).await;
+    assert!(
+        outcome.is_ok(),
+        "{counts:?} proposals were pending, and never {expected}"
+    );
 }
 
 #[tokio::test]
@@ -223,6 +233,14 @@ async fn writes_that_arrive_together_are_timed_and_cancelled_one_by_one() {
     let request = framed(&put("key", b"value"));
     let first_write = async { while client.call(PUT, None, vec![request.clone()]).await.status != 0 {} };
     tokio::time::timeout(BOUND, first_write).await.unwrap();
+    // Until the cluster has its version, a leader proposes one, and that would count as pending too.
+    let url = ours::url(&client.server);
+    let has_version = async || {
+        let page = crate::plain::get(&url, "/version").await;
+        page.body.contains(r#""etcdcluster":"3.7"#)
+    };
+    let version_is_set = async { while !has_version().await {} };
+    tokio::time::timeout(BOUND, version_is_set).await.unwrap();
     futures::future::join_all(servers.into_iter().map(Server::shutdown)).await;
 
     // Without a quorum, a write waits for seven seconds. These four leave in one segment.
