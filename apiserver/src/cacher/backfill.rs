@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 const REVISIONS_MAX: Revision = 2_000_000;
 /// The time after which the store counts as stuck. While all nodes reconnect, even a short read can take a large part of it.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// After a failed read, no other starts in the oldest eighth of its range. Otherwise a client could cause one failing read
-/// after another, by asking for each revision in turn.
+/// After the read for a watch has failed, no other starts in the oldest eighth of its range. Otherwise a client could cause
+/// one failing read after another, by asking for each revision in turn.
 const FAILED_RANGE_DIVISOR: Revision = 8;
 
 impl Cacher {
@@ -42,7 +42,13 @@ impl Cacher {
             self.state.lock().history.keep_all(Instant::now());
             let read = tokio::time::timeout(READ_TIMEOUT, Box::pin(self.read_changes(from, oldest, room)));
             let Ok(Some(mut changes)) = read.await else {
-                *hopeless = from + (oldest - from) / FAILED_RANGE_DIVISOR;
+                // The longer read must not rule out the one that is needed.
+                let ruled_out = if from == revision {
+                    (oldest - from) / FAILED_RANGE_DIVISOR
+                } else {
+                    0
+                };
+                *hopeless = from + ruled_out;
                 continue;
             };
             changes.pop_if(|_| seeded!(BackfillSkipsEvent));

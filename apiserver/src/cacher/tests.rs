@@ -730,6 +730,25 @@ async fn watches_from_each_revision_in_turn_cause_few_failing_backfills() {
     assert!((2..50).contains(&floors.len()), "{}", floors.len());
 }
 
+#[tokio::test]
+async fn a_watch_resumes_from_any_revision_right_after_a_compaction() {
+    const CHANGE_COUNT: usize = 200;
+    for seen_index in [2, 10, 50, 100, 190] {
+        let fixture = fixture();
+        let mut revisions = Vec::new();
+        for number in 0..CHANGE_COUNT {
+            revisions.push(fixture.put("ns", "a", &number.to_string(), "").await);
+        }
+        fixture.store.compact(revisions[seen_index - 1]).await.unwrap();
+        let options = WatchOptions {
+            is_of_component: true,
+            ..after(revisions[seen_index])
+        };
+        let expected = format!("MODIFIED a@{}", revisions[seen_index + 1]);
+        assert_eq!(next(&mut fixture.watch(options).await).await, expected);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_backfill_outlasts_a_busy_runtime_and_is_not_tried_for_too_many_revisions() {
     const PASS_OF_BUSY_RUNTIME: Duration = Duration::from_secs(11);
