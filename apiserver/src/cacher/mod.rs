@@ -176,8 +176,8 @@ pub struct Cacher {
     /// Locked before `state`.
     broadcasts: broadcast::Broadcasts,
     audience: Arc<broadcast::Audience>,
-    /// Held during a backfill. None is tried from this revision or an earlier one, because one has failed.
-    backfill_floor: tokio::sync::Mutex<Revision>,
+    /// Held during a backfill.
+    backfill_failures: tokio::sync::Mutex<backfill::Failures>,
     counts: statistics::Counts,
 }
 
@@ -227,7 +227,7 @@ impl Cacher {
             last_own_write: AtomicU64::new(0),
             broadcasts: Default::default(),
             audience: Default::default(),
-            backfill_floor: Default::default(),
+            backfill_failures: Default::default(),
             counts: Default::default(),
         });
         retention.register(&cacher);

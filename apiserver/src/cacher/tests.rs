@@ -8,6 +8,8 @@ use keelson_machinery::codec;
 use keelson_storage::Guarded;
 use keelson_storage::memory::Memory;
 
+mod outage;
+
 /// A wait that a test may take before it is a failure.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -640,7 +642,7 @@ async fn a_watch_of_one_object_resumes_from_its_versions_after_the_history_has_f
             fixture.put("ns", "other", &number.to_string(), "").await;
         }
         fixture.list(ListOptions::default()).await.unwrap();
-        *fixture.cacher.backfill_floor.lock().await = Revision::MAX;
+        fixture.cacher.backfill_failures.lock().await.floor = Revision::MAX;
         let named = |name, is_of_component| WatchOptions {
             namespace: "ns".into(),
             fields: FieldSelector::parse(&format!("metadata.name={name}")).unwrap(),
@@ -725,7 +727,7 @@ async fn watches_from_each_revision_in_turn_cause_few_failing_backfills() {
             ..after(*revision)
         };
         assert_eq!(next(&mut fixture.watch(options).await).await, "ERROR 410");
-        floors.insert(*fixture.cacher.backfill_floor.lock().await);
+        floors.insert(fixture.cacher.backfill_failures.lock().await.floor);
     }
     assert!((2..50).contains(&floors.len()), "{}", floors.len());
 }

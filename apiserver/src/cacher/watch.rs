@@ -69,9 +69,9 @@ impl Cacher {
                         self.at_least(Read::Newest).await?;
                     }
                     if o.is_of_component {
-                        object_history = self.object_history(&selection, revision).await;
+                        object_history = self.object_history(&selection, revision).await?;
                         if object_history.is_none() {
-                            self.backfill(revision).await;
+                            self.backfill(revision).await?;
                         }
                     }
                     (revision, Vec::new())

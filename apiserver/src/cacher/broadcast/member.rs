@@ -101,7 +101,7 @@ impl Broadcast {
                     .await?
             }
             Some(from) => {
-                self.cacher.backfill(from).await;
+                self.cacher.backfill(from).await?;
                 let changes = {
                     let history = &self.cacher.state.lock().history;
                     let changes = history.after(from).ok_or_else(|| too_old(from, history.oldest))?;
