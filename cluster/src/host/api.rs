@@ -5,7 +5,7 @@ use crate::state::layout::Layout;
 use crate::state::pki::{Pair, Pki, SUPER_ADMIN};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_client::config::{Auth, Source};
-use keelson_client::{Client, Config};
+use keelson_client::{Client, Config, Connection};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -60,12 +60,29 @@ pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
     client_named(server, SERVER_NAME, credentials)
 }
 
+/// Returns a client for the probes of the server at `HOST:PORT`.
+///
+/// It uses HTTP/1.1, because a server that is starting leaves the HTTP/2 connections of nodes unread for a while.
+pub fn probe_client_of(server: &str, credentials: &Config) -> Result<Client> {
+    let mut connection = connection_to(server, SERVER_NAME, credentials);
+    connection.is_http1_only = true;
+    client_over(connection, server)
+}
+
 /// Returns a client of the server at `HOST:PORT`, which must have a certificate for `name`.
 pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Client> {
+    client_over(connection_to(server, name, credentials), server)
+}
+
+fn connection_to(server: &str, name: &str, credentials: &Config) -> Connection {
     let mut config = credentials.clone();
     config.server = format!("https://{server}");
     config.tls_server_name = Some(name.into());
-    Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
+    config.into()
+}
+
+fn client_over(connection: Connection, server: &str) -> Result<Client> {
+    Client::from_connection(connection, "keelson").context(|| format!("set up a client of {server}"))
 }
 
 /// Returns the configuration of a client with this certificate, without a server.

@@ -69,7 +69,7 @@ impl Probe for Https {
         let kept = self.kept.lock().take_if(|(to, _)| to == server);
         let client = match kept {
             Some((_, client)) => client,
-            None => crate::host::api::client_of(server, &self.credentials)?,
+            None => crate::host::api::probe_client_of(server, &self.credentials)?,
         };
         let request = http::Request::get("/readyz?connections").body(keelson_client::transport::empty());
         let connections = match client.request(request.context(|| "build a request")?).await {
@@ -77,7 +77,7 @@ impl Probe for Https {
             Err(error) if error.code() == 401 => None,
             response => {
                 let (head, body) = response.context(|| "get /readyz")?.into_parts();
-                // Left unread, it would end in a reset of its stream.
+                // Left unread, it would close the connection.
                 http_body_util::BodyExt::collect(body)
                     .await
                     .context(|| "read /readyz")?;

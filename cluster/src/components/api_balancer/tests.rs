@@ -160,3 +160,22 @@ async fn machines_spread_to_a_server_that_returns_and_a_slow_one_keeps_most() {
         _ = futures::future::join_all(machines) => panic!("ended"),
     }
 }
+
+#[tokio::test]
+async fn a_probe_offers_only_http1_so_that_a_starting_server_reads_it() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let server = listener.local_addr().unwrap().to_string();
+    let mut credentials = keelson_client::Config::new("");
+    credentials.insecure_skip_tls_verify = true;
+    let probe = Https::new(credentials);
+    let offered_protocols = async {
+        let (stream, _) = listener.accept().await.unwrap();
+        let acceptor = tokio_rustls::LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
+        let handshake = acceptor.await.unwrap();
+        Vec::from_iter(handshake.client_hello().alpn().unwrap().map(<[u8]>::to_vec))
+    };
+    tokio::select! {
+        protocols = offered_protocols => assert_eq!(protocols, [b"http/1.1"]),
+        outcome = probe.ready(&server, 0) => panic!("the probe ended without a handshake: {outcome:?}"),
+    }
+}
