@@ -21,6 +21,7 @@ use keelson_net::http2::ServerLimits;
 use keelson_net::time_grid::WholeSecondTimer;
 use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
 use keelson_net::{Connection, DeferrableSocket, EverySecond, Gather, Gathered, gather, when_woken};
+use keelson_pki::Certificate;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -115,27 +116,51 @@ pub(crate) async fn serve(
     let stream = DeferrableSocket::new(stream, api.flow_control.read_rounds());
     // Each stage is boxed. As one future they would take 47 KB for as long as the connection lasts.
     let served = {
-        let stream = Box::pin(accept(stream, |_| Ok(tls.serving().config.clone()))).await?;
-        serve_requests(stream, connection, tls, api)
+        let (stream, leaf) = Box::pin(accept_and_admit(stream, &tls, &api)).await?;
+        serve_requests(stream, leaf, connection, tls, api)
     };
     served.await
 }
 
+/// Completes the handshake, and waits until the connection may be read. It returns the client's own certificate too.
+async fn accept_and_admit(
+    stream: DeferrableSocket,
+    tls: &Tls,
+    api: &Api,
+) -> Result<(TlsStream<DeferrableSocket>, Option<Certificate>), BoxError> {
+    // Boxed, so that a waiting connection does not keep the memory of its handshake.
+    let stream = Box::pin(accept(stream, |_| Ok(tls.serving().config.clone()))).await?;
+    let leaf = client_chain(&stream)
+        .first()
+        .and_then(|der| Certificate::from_der(der).ok());
+    // The probes of workers use HTTP/1.1. If they waited, they would time out and connect again and again.
+    if let Some(node) = leaf.as_ref().and_then(claimed_node).filter(|_| is_http2(&stream)) {
+        let admitted = api.flow_control.admit_connection(node);
+        api.registry.draining.run_until_cancelled(admitted).await;
+    }
+    Ok((stream, leaf))
+}
+
+fn is_http2(stream: &TlsStream<DeferrableSocket>) -> bool {
+    stream.get_ref().1.alpn_protocol() == Some(b"h2")
+}
+
+/// Returns the node that a certificate names. It is unverified, and only decides when a connection is read, and how
+/// responses are written.
+fn claimed_node(certificate: &Certificate) -> Option<&str> {
+    certificate.subject.common_name().strip_prefix("system:node:")
+}
+
 fn serve_requests(
     stream: TlsStream<DeferrableSocket>,
+    leaf: Option<Certificate>,
     connection: Arc<Connection>,
     tls: Arc<Tls>,
     api: Arc<Api>,
 ) -> BoxFuture<'static, Result<(), BoxError>> {
     let address = connection.remote().ip();
     let chain = client_chain(&stream);
-    let leaf = chain
-        .first()
-        .and_then(|der| keelson_pki::Certificate::from_der(der).ok());
-    // Unverified: it only decides how responses are written.
-    let is_node = leaf
-        .as_ref()
-        .is_some_and(|leaf| leaf.subject.common_name().starts_with("system:node:"));
+    let is_node = leaf.as_ref().and_then(claimed_node).is_some();
     if let Some(left) = leaf
         .map(|leaf| leaf.not_after.duration_since(Timestamp::now()).as_secs_f64())
         .filter(|left| *left > 0.0)
@@ -153,7 +178,7 @@ fn serve_requests(
         begun: api.registry.draining.child_token(),
         used: Notify::new(),
     });
-    let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let is_http2 = is_http2(&stream);
     // An HTTP/1.1 connection may become a stream that two tasks share, and a connection of a proxy has many users.
     let read_switch = (is_node && is_http2).then(|| stream.get_ref().0.switch());
     let shared = drain.clone();

@@ -4,13 +4,14 @@
 //!
 //! | | module | whom it holds back | for how long | who is exempt |
 //! |---|---|---|---|---|
-//! | 1 | [`watch_admission`] | the watches of nodes | until the server has time for them; it never rejects | all other users, and a node that already has 512 watches waiting |
+//! | 1 | [`connection_admission`], [`watch_admission`] | the watches of nodes, and after a start their whole connections | until the server has time for them, and a connection for at most 20 s; it never rejects | all other users; a node that already has 512 watches waiting; the first 100 connections, and those with HTTP/1.1 |
 //! | 2 | [`lease_renewals`] | a node that renews its Lease, in a large cluster, and its first request after that | until the next round of 100 ms, and a renewal up to 20 s under overload; it never rejects | every renewal in a small cluster, and a node's second renewal at the same time |
 //! | 3 | [`fairness`] | every request, by its FlowSchema | until its priority level has free seats, for at most a quarter of its timeout; then 429 | the level `exempt`; logs, exec and the other streams except watches; renewals that step 2 has paced |
 //! | 4 | [`heavy`] | tenants with large objects, long computations, unread responses or very many requests | until the tenant's turn, within the request's timeout; 429 past the tenant's limits | requests of the level `exempt` wait only for their own tenant and get no 429; non-resource requests wait only if they are large themselves |
 //! | 5 | [`pacing`] | long lists, and the initial events of a watch | for one turn before the start, and one after each 64 KiB, or each MiB for the scheduler and the controllers | short responses; the very long first lists of the scheduler and the controllers, which [get a thread](encode_ahead); a response that is the only long one waits only before its start |
 //!
-//! Step 1 is [`FlowControl::enqueue_watch`]. It comes before impersonation, so that only a real node gets its privilege.
+//! Step 1 is [`FlowControl::admit_connection`] and [`FlowControl::enqueue_watch`]. It comes before impersonation, so that
+//! only a real node gets its privilege.
 //! A node with a certificate waits before the filters, whose state would take 6 KB for each waiting watch.
 //! Steps 2 and 3 are [`FlowControl::admit`], and steps 4 and 5 are [`Permit::run`]. They see the impersonated user,
 //! but a node is charged for the users that it acts as.
@@ -20,12 +21,14 @@
 //!
 //! A sixth mechanism must replace one of these.
 
+mod connection_admission;
 mod encode_ahead;
 pub mod fairness;
 pub mod heavy;
 mod lease_renewals;
 pub mod pacing;
 mod permit;
+mod pod_cache;
 mod watch_admission;
 
 pub use lease_renewals::PacedRenewal;
@@ -34,6 +37,7 @@ pub use permit::{Permit, QueueReport};
 use crate::options::Limits;
 use crate::registry::Registry;
 use crate::{audit, trace};
+use connection_admission::ConnectionAdmission;
 use fairness::{Fairness, Seats, estimate};
 use heavy::{Lanes, RequestLimits, Tenant};
 use keelson_api_common::{RequestInfo, UserInfo};
@@ -44,6 +48,7 @@ use keelson_net::ReadRounds;
 use keelson_trace::Span;
 use lease_renewals::LeaseRenewals;
 use pacing::Pacer;
+use pod_cache::PodCache;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -55,6 +60,7 @@ const QUEUE_TIME_DIVISOR: u32 = 4;
 /// The flow control of one API server.
 pub struct FlowControl {
     registry: Arc<Registry>,
+    connection_admission: ConnectionAdmission,
     watch_admission: WatchAdmission,
     lease_renewals: LeaseRenewals,
     /// The state of priority and fairness, or `None` if it is turned off.
@@ -98,8 +104,16 @@ impl FlowControl {
         );
         let seats = limits.reads_in_flight.saturating_add(limits.writes_in_flight);
         let has_fairness = limits.priority_and_fairness && seats > 0;
+        let pods = PodCache(Arc::downgrade(&registry));
+        let waiting_connections = metrics.gauges(
+            "keelson_apiserver_waiting_connections",
+            "Connections of nodes that are not read yet, because the server is still starting.",
+            &[],
+        );
+        let waiting_connections = waiting_connections.with(&[]);
         FlowControl {
-            watch_admission: WatchAdmission::start(Arc::downgrade(&registry)),
+            connection_admission: ConnectionAdmission::start(pods.clone(), waiting_connections.clone()),
+            watch_admission: WatchAdmission::start(pods, waiting_connections),
             lease_renewals: LeaseRenewals::new(),
             fairness: has_fairness.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, metrics))),
             reads: InFlight::new(limits.reads_in_flight, in_flight.with(&["readOnly"])),
@@ -118,6 +132,11 @@ impl FlowControl {
     /// Returns the rounds in which a node's connection is read after a [`PacedRenewal`].
     pub fn read_rounds(&self) -> Arc<ReadRounds> {
         self.lease_renewals.read_rounds.clone()
+    }
+
+    /// Waits until a new connection may be read whose certificate names this node.
+    pub async fn admit_connection(&self, node: &str) {
+        self.connection_admission.wait(node).await;
     }
 
     /// Queues a node's watch, and returns `None` for any other request.

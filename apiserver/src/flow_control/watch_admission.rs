@@ -4,14 +4,15 @@
 //! would reject most of them, and the retries would leave no time for anything else. Here they wait without taking a seat,
 //! and none is rejected.
 
-use crate::registry::Registry;
+use super::pod_cache::PodCache;
 use http::{Method, Request};
 use keelson_api_common::UserInfo;
 use keelson_client::openings::Urgency;
+use keelson_metrics::Gauge;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -27,11 +28,6 @@ const EXTRA_WATCH_INTERVAL: Duration = Duration::from_millis(4);
 /// The most watches that a round admits for each thread.
 const ROUND_PER_THREAD_MAX: usize = 16;
 
-/// How many times the first round waits for the cache of pods to load, each time until that wait times out.
-const LOAD_WAITS_MAX: usize = 4;
-/// The longest time after that load in which only nodes' watches of their own pods are admitted. The others would compete
-/// with the first lists of the scheduler and the controllers.
-const HOLD_MAX: Duration = Duration::from_secs(30);
 /// The most watches that are admitted and have no response yet. All nodes' proxies are one flow, whose queues take 300.
 const OPENING_MAX: usize = 128;
 /// Beyond [`OPENING_MAX`], one more watch is admitted at this interval: the others may wait for a server that is down.
@@ -123,10 +119,13 @@ pub struct WatchAdmission {
 
 impl WatchAdmission {
     /// Starts the task, which ends when the returned value is dropped.
-    pub fn start(registry: Weak<Registry>) -> WatchAdmission {
+    ///
+    /// While there are `waiting_connections`, only the most urgent watches are admitted, so that all nodes can renew their
+    /// Leases first.
+    pub fn start(pods: PodCache, waiting_connections: Arc<Gauge>) -> WatchAdmission {
         let state = Arc::new(SharedState::default());
         WatchAdmission {
-            _rounds: AbortOnDropHandle::new(tokio::spawn(run_rounds(state.clone(), registry))),
+            _rounds: AbortOnDropHandle::new(tokio::spawn(run_rounds(state.clone(), pods, waiting_connections))),
             state,
         }
     }
@@ -154,22 +153,18 @@ impl WatchTurn {
     }
 }
 
-async fn run_rounds(state: Arc<SharedState>, registry: Weak<Registry>) {
+async fn run_rounds(state: Arc<SharedState>, pods: PodCache, waiting_connections: Arc<Gauge>) {
     let threads = tokio::runtime::Handle::current().metrics().num_workers();
     state.watch_arrived.notified().await;
-    // Nodes need the pods, if only to be authorized. If the load fails or takes minutes, each request reports that itself.
-    let pod_cache = || registry.upgrade()?.cacher(keelson_kinds::find("", "v1", "pods")?).ok();
-    for cache in std::iter::from_fn(pod_cache).take(LOAD_WAITS_MAX) {
-        let _ = cache.loaded().await;
-    }
-    let loaded_at = Instant::now();
-    let mut last_round_at = loaded_at;
+    // Nodes need the pods, if only to be authorized.
+    let first_lists = pods.wait_until_loaded().await;
+    let mut last_round_at = Instant::now();
     loop {
         let extra_watches = last_round_at.elapsed().div_duration_f64(EXTRA_WATCH_INTERVAL) as usize;
         last_round_at = Instant::now();
         let round_size = threads * (ROUND_PER_THREAD_MIN + extra_watches).min(ROUND_PER_THREAD_MAX);
         let room = state.queues.lock().room();
-        let is_holding = loaded_at.elapsed() < HOLD_MAX && pod_cache().is_some_and(|cache| cache.sends_long_list());
+        let is_holding = first_lists.are_being_sent() || waiting_connections.get() > 0;
         let least_urgency = if is_holding { Urgency::Pods } else { Urgency::Other };
         let is_round_full = (0..round_size.min(room.max(1))).all(|_| state.queues.lock().admit_next(least_urgency));
         if is_round_full && room > 0 {

@@ -59,6 +59,7 @@ mod policies;
 mod quiet_nodes;
 mod quotas;
 mod raw;
+mod reconnecting_nodes;
 mod resource_metrics;
 mod rules;
 mod scope;

@@ -15,6 +15,12 @@ const LARGE_CLUSTER_NODES: usize = 500;
 
 /// Returns a client with a certificate and a connection of its own.
 fn connect(cluster: &Cluster, user: &str, group: &str) -> User {
+    let auth = issue_certificate(cluster, user, group);
+    User::remote(cluster.dir.path(), cluster.server.local_addr(), auth)
+}
+
+/// Returns the credentials of a new client certificate.
+pub(super) fn issue_certificate(cluster: &Cluster, user: &str, group: &str) -> Auth {
     let directory = cluster.dir.path();
     let read = |name: &str| std::fs::read_to_string(directory.join(name)).unwrap();
     let ca_key = KeyPair::from_pem(&read("ca.key")).unwrap();
@@ -22,8 +28,7 @@ fn connect(cluster: &Cluster, user: &str, group: &str) -> User {
     client(directory, &ca, user, group);
     let certificate = Source::File(directory.join(format!("{user}.pem")));
     let key = Source::File(directory.join(format!("{user}.key")));
-    let auth = Auth::ClientCertificate { certificate, key };
-    User::remote(directory, cluster.server.local_addr(), auth)
+    Auth::ClientCertificate { certificate, key }
 }
 
 /// Returns the client of a node that has created its Lease.
