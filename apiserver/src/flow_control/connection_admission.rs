@@ -142,7 +142,6 @@ async fn run_rounds(state: Arc<SharedState>, pods: PodCache) {
         std::future::pending().await
     };
     tokio::select! {
-        biased;
         () = admit_nodes_with_changes => {}
         () = admit_in_order => {}
     }
