@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
-/// So many connections of nodes are read at once after a start, so that a small cluster never waits.
+/// The number of nodes' connections that are read without waiting after a start. It spares a small cluster the wait.
 const PROMPT_CONNECTIONS: usize = 100;
 /// The longest wait of a connection. A client pings after 30 silent seconds, and a node counts as lost after 50.
 const WAIT_MAX: Duration = Duration::from_secs(20);

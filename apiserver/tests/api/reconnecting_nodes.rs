@@ -10,9 +10,9 @@ use keelson_client::{Config, Connection};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 
-/// The connections that are read at once.
+/// The number of nodes' connections that the server reads without waiting.
 const PROMPT_CONNECTIONS: usize = 100;
-/// A list of so many pods is a long one.
+/// The smallest number of pods whose list the server counts as long.
 const POD_COUNT: usize = 10_001;
 const POD_LIST: &str = "/api/v1/pods?watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan\
     &allowWatchBookmarks=true&keelson.io/fields=metadata";

@@ -218,7 +218,7 @@ async fn during_an_outage_watches_are_told_to_try_again_and_afterwards_they_resu
         }
 
         *restarted.store.outage.lock() = None;
-        tokio::time::sleep(OUTAGE_PAUSE).await;
+        tokio::time::advance(OUTAGE_PAUSE).await;
         let outcome = restarted.resume(watcher).await;
         assert_eq!(outcome, Ok(restarted.missed_revision), "{fault:?}, {watcher:?}");
     }
